@@ -12,7 +12,7 @@ from itertools import count
 
 import pytest
 
-from ddhcp.core import Node, Pool
+from ddhcp.core import Node, Pool, dotted
 from ddhcp.core import events as e
 from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
@@ -416,7 +416,7 @@ def test_an_island_says_that_it_serves_new_devices_but_not_those_that_have_roame
     mesh.live(int(visitor.expires_at - mesh.now) - 5)
     devices = Host(mesh, 3).status()["devices"]
     assert (devices["known"], devices["new"], devices["level"]) == ("some", "all", "warning")
-    assert devices["text"] == "Some known devices get no renewal. New ones get addresses."
+    assert devices["text"] == "Some known devices may get no renewal. New ones get addresses."
     (new,) = mesh.arrive(3)
     mesh.live(10)
     assert new.number in mesh.held()
@@ -451,3 +451,65 @@ def test_a_mesh_node_with_another_key_is_one_entry_on_each_side():
         for node in range(4):
             (entry,) = Host(mesh, node).status()["attention"]
             assert "another swarm key" in entry["text"]
+
+
+def test_a_partner_that_has_not_answered_since_a_power_cut_makes_no_stop_safe():
+    lan = VirtualLan()
+    lan.arrive(3)
+    lan.kill(0)
+    lan.kill(1)
+    lan.run_for(40)
+    lan.restart(0)
+    server = Host(lan, 0)
+    for _ in range(15):
+        status = server.status()
+        assert not status["stop"]["safe"]
+        assert not status["failover"]["redundant"]
+        lan.run_for(1)
+
+
+def test_a_range_that_an_edit_has_filled_serves_no_new_device_whatever_the_partner_last_reported(site):
+    server = site.lan.servers[0]
+    server.ask("status")
+    taken = min(site.lan.residents.acks[f"guest{number}"].yiaddr for number in range(3))
+    values = {"ranges": f"{dotted(taken)}-{dotted(taken)}"}
+    server.ask("set-entry", form="subnet", key=f"subnet {GUESTS}0/24", values=values)
+    status = server.ask("status")
+    assert "pool-full" in [each["name"] for each in status["problems"]]
+    assert wait_in(status, GUESTS) is None
+    assert not site.is_offered(GUESTS)
+
+
+def test_a_server_that_returns_from_a_stop_alone_does_not_promise_every_renewal():
+    lan = VirtualLan()
+    lan.stop(1)
+    (client,) = lan.arrive(1)
+    lan.kill(0)
+    lan.start(1)
+    lan.run_for(130)
+    assert Host(lan, 1).status()["devices"]["known"] == "some"
+    assert lan.renew([client]) == {0}
+    lan.declare_down(0, at=1)
+    assert Host(lan, 1).status()["devices"]["known"] == "all"
+    assert lan.renew([client]) != {0}
+
+
+def test_a_server_without_its_only_cable_blames_the_cable_alone(site):
+    server = site.lan.servers[0]
+    state = server.daemon_state()
+    names = state.client_interfaces
+    state = replace(state, server_interface=names[0], server_link_up=False, clients_missing=names[:1])
+    server.daemon_state = lambda: replace(state, client_interfaces=names[:1])
+    site.lan.kill(1)
+    site.wait(30)
+    (entry,) = server.ask("status")["attention"]
+    assert (entry["name"], entry["remedies"]) == ("client-link-down", [])
+
+
+def test_a_reservation_for_a_denied_device_warns(site):
+    server = site.lan.servers[0]
+    server.ctl("deny", "02:00:5e:00:00:77")
+    answer = server.ask("reserve-host", mac="02:00:5e:00:00:77", address=f"{HOME}77")
+    assert answer["warnings"] == [
+        "02:00:5e:00:00:77 is denied, and gets no address until `ddhcpctl deny --remove 02:00:5e:00:00:77`"
+    ]

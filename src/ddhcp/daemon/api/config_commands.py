@@ -151,7 +151,7 @@ class ConfigCommands:
         servers = self._servers()
         # Only a dry run needs this: after a real edit, each server reports overrides with its confirmation.
         overridden = sorted(after.overridden.keys() & edit.changes.keys()) if dry_run else []
-        own_warnings = list(map(str, objections))
+        own_warnings = [*map(str, objections), *edit_rules.denial_warnings(self._node, edit.changes)]
         own_warnings += [f"{key} is not in force here: {after.overridden[key]}" for key in overridden]
         return self.manager.runtime.background(
             lambda: abridged([*own_warnings, *edit_warnings(before, after, edit.changes, servers)])

@@ -147,6 +147,16 @@ def objections(node: Node, current: Values, changes: Changes) -> Iterator[Reques
             yield RequestError(f"{key}: {address} belongs to a server or router, or is held back", "conflict")
 
 
+def denial_warnings(node: Node, changes: Changes) -> Iterator[str]:
+    """Warn of each new or changed reservation whose device is denied."""
+    denied = node.config.policy.denied
+    keys = [key for key in changes if key.removeprefix(IPV6).startswith(RESERVATION)] if denied else []
+    macs = [mac for key in keys for mac in _fields(key, changes).get(dhcp.HOST_MAC.name, ())]
+    for mac in dict.fromkeys(macs):
+        if mac in denied:
+            yield f"{mac.hex(':')} is denied, and gets no address until `ddhcpctl deny --remove {mac.hex(':')}`"
+
+
 def _fields(key: str, values: Changes) -> Mapping[str, Any]:
     return try_parse(key, values.get(key)) or {}
 

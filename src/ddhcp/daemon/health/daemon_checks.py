@@ -60,6 +60,12 @@ class DaemonState:
     http_file_errors: tuple[str, ...] = ()
     client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
 
+    @property
+    def is_unplugged(self) -> bool:
+        """Whether the server interface and all client interfaces are down."""
+        is_any_client_link_up = not set(self.client_interfaces) <= set(self.clients_missing) or bool(self.dhcp6.up)
+        return not self.server_link_up and bool(self.clients_missing) and not is_any_client_link_up
+
 
 def daemon_findings(
     node: NodeView,
@@ -100,6 +106,7 @@ def _links(daemon: DaemonState) -> Iterable[Finding]:
             "server-link-down",
             f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
             "claimed and no lease replicated. Only a server with a failover partner keeps serving indefinitely.",
+            causes=("client-link-down",) if daemon.server_interface in daemon.clients_missing else (),
         )
     if daemon.unheard_groups:
         groups = " and ".join(str(IPv6Address(group)) for group in daemon.unheard_groups)

@@ -54,11 +54,12 @@ def device_service(
     impacts = {each.impact for each in found}
     # The devices that only this server fails are still served while a partner runs.
     has_gaps = Impact.SOME_DEVICES in impacts or (Impact.THIS_SERVER in impacts and not running)
-    waits = _shortest_waits(node, subnets, now)
+    full_pools = {pool for each in found if each.name == "pool-full" for pool in each.subjects}
+    waits = _shortest_waits(node, subnets, full_pools, now)
     if has_gaps:
         known, about_known = SOME, "Some devices may get no address."
     elif Impact.KNOWN_DEVICES in impacts:
-        known, about_known = SOME, "Some known devices get no renewal."
+        known, about_known = SOME, "Some known devices may get no renewal."
     else:
         known, about_known = ALL, "Known devices keep their addresses."
     sentences = [about_known]
@@ -128,19 +129,19 @@ def _answer(known: str, new: str, level: str, text: str, waits: Mapping[str, flo
     return {"known": known, "new": new, "level": level, "text": text, "waits": rows}
 
 
-def _shortest_waits(node: Node, subnets: Sequence[Judgement], now: float) -> dict[str, float]:
+def _shortest_waits(node: Node, subnets: Sequence[Judgement], full_pools: set[str], now: float) -> dict[str, float]:
     """Return the pools in which neither this server nor a partner can serve a new client now.
 
-    Each pool maps to the seconds until the first of these servers can.
+    Each pool maps to the seconds until the first of these servers can. A partner's report may predate an edit, so it
+    does not count if it lists no wait for one of the ``full_pools``.
     """
     own_waits = node.subnets.supply.waits(now)
     shortest = {}
     for judgement in subnets:
         by_server = _waits_by_server(judgement, own_waits.get(judgement.subnet.network, {}), now)
-        if not by_server:
-            continue
-        for pool in by_server[0]:  # a pool that any server does not list has no wait, so one server's list is enough
-            wait_s = min(waits.get(pool, 0.0) for waits in by_server)
+        for pool in dict.fromkeys(pool for waits in by_server for pool in waits):
+            unlisted_s = math.inf if pool in full_pools else 0.0
+            wait_s = min(waits.get(pool, unlisted_s) for waits in by_server)
             if wait_s > 0:
                 shortest[pool] = wait_s
     return shortest

@@ -22,7 +22,7 @@ class Impact(StrEnum):
     FAILOVER = "failover"  # no harm yet, but another failure may harm devices
     NEW_DEVICES = "new-devices"  # fewer addresses are left for new devices; the core knows whether any is left
     WRONG_ANSWERS = "wrong-answers"  # some devices may get an address or settings that do not work
-    KNOWN_DEVICES = "known-devices"  # some leases are not renewed; only an occurrence has this impact, never a type
+    KNOWN_DEVICES = "known-devices"  # some leases may not be renewed; only an occurrence has this impact, never a type
     SOME_DEVICES = "some-devices"  # some devices may get no address
     THIS_SERVER = "this-server"  # this server does not serve some devices; at the level "failing", it serves none
 
@@ -226,7 +226,7 @@ STATUS_FINDINGS: Final = (
         "takeover-pending",
         "Takeover pending",
         "The free addresses of a server that was declared down are not usable yet.",
-        "Wait, or start that server. If it is gone, add another.",
+        "Wait. Unless that server was retired, starting it ends the wait.",
         Impact.NEW_DEVICES,
         follows=("recovering", "unconfirmed", "block-size-differs"),
         lacks_remedy=True,

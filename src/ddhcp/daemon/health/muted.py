@@ -1,6 +1,7 @@
 """Limit what a muted server reports. A server is muted while it cannot write to its disk.
 
-A muted server sends nothing to its partners. They then seem unreachable, even if they and the link are sound.
+A muted server sends nothing to its partners. They then seem unreachable, even if they and the link are sound. The
+same holds for a server whose interfaces are all down.
 """
 
 from __future__ import annotations
@@ -35,5 +36,5 @@ UNKNOWN_WHILE_MUTED: Final = frozenset(
 
 
 def known_while_muted(findings: Iterable[Finding]) -> list[Finding]:
-    """Leave out the findings that would blame a partner or the link for the disk."""
+    """Leave out the findings that would blame a partner for this server's own fault."""
     return [each for each in findings if each.name not in UNKNOWN_WHILE_MUTED]

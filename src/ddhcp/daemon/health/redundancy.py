@@ -22,6 +22,7 @@ from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
+from .findings import Impact
 from .muted import MUTED
 from .occurrences import Finding, finding, listed
 from .remedies import Remedy
@@ -201,6 +202,8 @@ def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Finding
             f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}. {outlook}",
             remedies=remedies,
             subjects=map(label, silent),
+            # After its handover, a server renews no lease that it does not know, until the partner is declared down.
+            impact=Impact.KNOWN_DEVICES if view.has_resigned else None,
             causes=("mesh-split",),
         )
 
@@ -240,7 +243,7 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Takeover) ->
         return "Known leases are still renewed.", []
     if view.has_resigned:  # back from a clean stop, and not synchronised since
         return (
-            "Known leases are still renewed, but this server handed most free addresses over when it was shut down. "
+            "This server renews only the leases from before its shutdown, and handed most free addresses over then. "
             f"Start the partner, or run `{peer_down}` if it is off and will stay off."
         ), [peer_down]
     is_mesh_node_with_timer = not peer.is_partner and peer.ends_s is not None

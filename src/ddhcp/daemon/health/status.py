@@ -125,7 +125,7 @@ class Health:
         if self.alerts is not None:
             found += self.alerts.findings()
         found = blame_rivals(node, found, peers, now)
-        if inspect.is_muted:  # the disk fails, so this server sends nothing to its partners
+        if inspect.is_muted or daemon.is_unplugged:  # the disk or the cable fails, so the partners hear nothing
             found = known_while_muted(found)
         found.sort(key=lambda each: each.level != FAILING)
         wait = inspect.wait(now)

@@ -403,8 +403,11 @@ class SubnetRedundancy:
         # A muted server sends nothing and so gets no replies. Any sign of life must do then.
         is_up = {peer.address: peer.is_running if inspect.is_muted else peer.state == "up" for peer in known}
         partners = list(is_up)
-        absent = {peer for peer in partners if not is_up[peer]}
-        others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in is_up]
+        peers = inspect.peers(now)
+        # After a start, the core counts a stored partner as up until it has had the time to answer.
+        unheard = {peer.address for peer in peers if peer.state == "unheard"}
+        absent = {peer for peer in partners if not is_up[peer] or peer in unheard}
+        others = [peer.address for peer in peers if peer.state == "up" and peer.address not in is_up]
         return _Peers(
             partners=partners,
             absent=absent,
