@@ -204,8 +204,8 @@ class Absences(Component):
         is_back_from_stop = cause is Cause.START and standing.is_back_from_stop
         if is_back_from_stop:  # a higher commit sequence shows a partner of version 0.5 that this process has run
             self._data_loss.sequence(now)
-        # A partner takes over no sooner than the lead time. If all partners have stopped cleanly, it takes a whole
-        # lease time.
+        # A partner takes over no sooner than the lead time, unless the leases are shorter still. If all partners have
+        # stopped cleanly, it takes a whole lease time.
         are_stopped = all(map(self._partners.is_stopped, partners))
         takeover_s = context.longest_term_s if are_stopped else self._times.lead_s
         is_long = absent_s > max(takeover_s, 2 * MIN_NOTE_INTERVAL_S)  # ``absent_s`` is no more exact than the notes
