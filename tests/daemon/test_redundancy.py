@@ -322,7 +322,9 @@ def test_retire_prints_the_wait_as_peer_down_does(capsys) -> None:
     assert "are withheld for another 10m" in printed[1][0]
 
 
-@pytest.mark.parametrize(("was_off", "cure"), [(False, "Only waiting helps"), (True, "`ddhcpctl end-wait` is safe")])
+@pytest.mark.parametrize(
+    ("was_off", "cure"), [(False, "The wait ends by itself"), (True, "`ddhcpctl end-wait` is safe")]
+)
 def test_clients_that_go_unanswered_in_a_wait_are_reported_with_its_cure(was_off, cure) -> None:
     lan = pair()
     kill(lan)

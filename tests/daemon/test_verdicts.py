@@ -513,3 +513,29 @@ def test_a_reservation_for_a_denied_device_warns(site):
     assert answer["warnings"] == [
         "02:00:5e:00:00:77 is denied, and gets no address until `ddhcpctl deny --remove 02:00:5e:00:00:77`"
     ]
+
+
+def test_a_mesh_node_without_its_server_link_says_that_its_devices_lose_their_leases():
+    mesh = living_mesh(0, 1, 2, 3)
+    mesh.feed(3, e.ServerLinkDown())
+    mesh.split(3)
+    server = Host(mesh, 3)
+    state = replace(server.daemon_state(), server_link_up=False)
+    server.daemon_state = lambda: state
+    for seconds in (1, 200, 200):
+        mesh.live(seconds)
+        status = server.status()
+        assert status["devices"]["known"] == "some"
+        assert [(each["name"], each["remedies"]) for each in status["attention"]] == [("server-link-down", [])]
+    assert 3 not in mesh.held()
+
+
+def test_an_island_of_one_doubts_roamed_devices_as_soon_as_it_misses_its_replica():
+    mesh = living_mesh(0, 1, 2, 3)
+    mesh.split(3)
+    mesh.arrive(3)
+    mesh.live(30)
+    status = Host(mesh, 3).status()
+    assert (status["devices"]["known"], status["devices"]["new"]) == ("some", "all")
+    assert not status["failover"]["redundant"]
+    assert Host(mesh, 0).status()["devices"]["known"] == "all"

@@ -137,7 +137,7 @@ class SupplyInspection(Component):
 
     def _wait_s(self, address: Address, index: BlockIndex, now: float) -> float:
         """Return the seconds until this node can lease an unbound address; infinity if time alone does not help."""
-        if self._components.arbitration.is_off_limits(index, now):
+        if not self._context.link_up or self._components.arbitration.is_off_limits(index, now):
             return math.inf
         wait = self._running_waits.at(address, now)
         wait_s = 0.0 if wait is None else wait.ends_s

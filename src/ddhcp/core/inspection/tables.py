@@ -108,6 +108,11 @@ class Inspection(Component):
         """Whether this node sends nothing to its partners, because it cannot write to its store."""
         return self._context.is_muted
 
+    @property
+    def can_announce(self) -> bool:
+        """Whether the server link lets this node claim blocks. For partners, it does so even without a carrier."""
+        return self._context.link_up
+
     def introduce(self, address: NodeIdentity, name: str) -> None:
         """Remember the name that a partner reports for a node which this node has never heard. Only for display."""
         remember(self._introduced, address, name, MAX_INTRODUCED)

@@ -77,6 +77,8 @@ def daemon_findings(
     others: Sequence[str] = (),
     registry: RegistryView | None = None,
     is_peer_off: bool = False,
+    *,
+    has_partners: bool = False,
 ) -> list[Finding]:
     """Return the findings about the daemon, worst first.
 
@@ -84,7 +86,7 @@ def daemon_findings(
     or retired, which explains a silent link.
     """
     found = [
-        *_links(daemon),
+        *_links(daemon, has_partners=has_partners),
         *_dhcp6(daemon.dhcp6),
         *_store(daemon),
         *_replaced_store(daemon, peers),
@@ -99,13 +101,15 @@ def daemon_findings(
     return sorted(found, key=lambda each: each.level != FAILING)
 
 
-def _links(daemon: DaemonState) -> Iterable[Finding]:
+def _links(daemon: DaemonState, *, has_partners: bool) -> Iterable[Finding]:
     if not daemon.server_link_up:
         why = daemon.server_link_error or "check `ip link` and its IPv6 address"
+        outlook = "" if has_partners else " Leases get shorter, and end with this server's claims."
         yield finding(
             "server-link-down",
             f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
-            "claimed and no lease replicated. Only a server with a failover partner keeps serving indefinitely.",
+            f"claimed and no lease replicated.{outlook}",
+            impact=None if has_partners else Impact.SOME_DEVICES,
             causes=("client-link-down",) if daemon.server_interface in daemon.clients_missing else (),
         )
     if daemon.unheard_groups:

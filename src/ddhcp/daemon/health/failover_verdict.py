@@ -10,6 +10,7 @@ from ...core.views import RedundancyView
 from ...settings import Settings
 from .findings import FAILING, WARNING
 from .occurrences import counted
+from .redundancy import is_lone_mesh_node
 from .subnet_redundancy import SINGLE, UNPROVEN, UNUSED, Judgement, single_by_accident, unserved
 
 if TYPE_CHECKING:
@@ -53,6 +54,8 @@ class FailoverVerdict:
             return "Replication is turned off (swarm.replicas)."
         if self._single:
             return self._share(self._single, "only one server")
+        if is_lone_mesh_node(view) and view.unreplicated:
+            return "No node with copies of the leases is in reach."
         if self._withheld:
             return self._share(self._withheld, "no server that could serve new devices alone")
         # After a start, a stored partner counts as up until it has had the time to answer.

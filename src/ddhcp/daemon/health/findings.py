@@ -74,7 +74,7 @@ STATUS_FINDINGS: Final = (
         "Leases are stored on fewer reachable servers than intended (`swarm.replicas`).",
         "Bring back the missing server, or add one.",
         Impact.FAILOVER,
-        follows=(*LOST_CONTACT, *WAITS),
+        follows=(*LOST_CONTACT, *WAITS, "mesh-split"),
     ),
     FindingType(
         "no-peers",
@@ -228,7 +228,7 @@ STATUS_FINDINGS: Final = (
         "The free addresses of a server that was declared down are not usable yet.",
         "Wait. Unless that server was retired, starting it ends the wait.",
         Impact.NEW_DEVICES,
-        follows=("recovering", "unconfirmed", "block-size-differs"),
+        follows=("recovering", "unconfirmed", "block-size-differs", "mesh-split"),
         lacks_remedy=True,
         is_quiet=True,
     ),

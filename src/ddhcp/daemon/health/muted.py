@@ -1,7 +1,7 @@
 """Limit what a muted server reports. A server is muted while it cannot write to its disk.
 
 A muted server sends nothing to its partners. They then seem unreachable, even if they and the link are sound. The
-same holds for a server whose interfaces are all down.
+same holds for a server without a working link to its peers.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ MUTED: Final = "This server cannot write to its disk, and sends nothing to its p
 UNKNOWN_WHILE_MUTED: Final = frozenset(
     {
         "peer-missing",
+        "mesh-split",
         "peer-partitioned",
         "leases-unreplicated",
         "no-peers",

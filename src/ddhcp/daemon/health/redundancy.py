@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 _MEANINGS = {
     NORMAL.name: "Leases are replicated.",
-    INTERRUPTED.name: "All leases are renewed; new clients get only this server's free addresses.",
+    INTERRUPTED.name: "Stored leases are renewed; new clients get only this server's free addresses.",
     STOPPED.name: "It was shut down cleanly; this server serves all clients.",
     DOWN.name: "It counts as off; this server takes over its free addresses, and after a lease time the expired ones.",
     UNCONFIRMED: "This server has not reached it since returning; stored leases are renewed.",
@@ -108,6 +108,11 @@ def is_off(peer: ReplicaPeerView) -> bool:
     return peer.phase in (STOPPED.name, DOWN.name)
 
 
+def is_lone_mesh_node(view: RedundancyView) -> bool:
+    """Return whether this server has no partner, and reaches none of the nodes with which it shares leases."""
+    return bool(view.peers) and not any(peer.is_partner or peer.state == "up" for peer in view.peers)
+
+
 def _absent_partners(view: RedundancyView) -> list[ReplicaPeerView]:
     return [peer for peer in view.peers if peer.is_partner and peer.state != "up"]
 
@@ -156,9 +161,12 @@ def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
     return Remedy(commands.PEER_DOWN, label(peer))
 
 
-def redundancy_findings(view: RedundancyView, takeover: Takeover) -> Iterator[Finding]:
-    """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running."""
-    yield from _missing_peers(view, takeover)
+def redundancy_findings(view: RedundancyView, takeover: Takeover, foreign_blocks: int) -> Iterator[Finding]:
+    """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running.
+
+    ``foreign_blocks``: how many blocks other servers claim.
+    """
+    yield from _missing_peers(view, takeover, foreign_blocks)
     if view.unreplicated:
         yield _unreplicated(view)
     yield from wait_findings(view, takeover_needs(view))
@@ -182,7 +190,7 @@ def _unreplicated(view: RedundancyView) -> Finding:
     return finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
 
 
-def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Finding]:
+def _missing_peers(view: RedundancyView, takeover: Takeover, foreign_blocks: int) -> Iterator[Finding]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
     if cut_off := [peer for peer in unreachable if peer.is_running]:
         yield finding(
@@ -196,14 +204,16 @@ def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Finding
     if silent:
         # The text is about one peer: the most recent failure, or else the most recent clean stop.
         latest = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
+        # After its handover, a server renews no lease that it does not store, until the partner is declared down. A
+        # mesh node never does: it must ask the block's owner.
+        refuses_unknown_leases = view.has_resigned or (is_lone_mesh_node(view) and foreign_blocks > 0)
         outlook, remedies = _outlook(latest, view, takeover)
         yield finding(
             "peer-missing",
             f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}. {outlook}",
             remedies=remedies,
             subjects=map(label, silent),
-            # After its handover, a server renews no lease that it does not know, until the partner is declared down.
-            impact=Impact.KNOWN_DEVICES if view.has_resigned else None,
+            impact=Impact.KNOWN_DEVICES if refuses_unknown_leases else None,
             causes=("mesh-split",),
         )
 

@@ -128,13 +128,20 @@ def _about_rivals(alike: list[RivalView], remedy: str, names: dict[str, str]) ->
 
 
 def blame_rivals(node: Node, found: list[Finding], peers: Sequence[PeerView], now: float) -> list[Finding]:
-    """If every missing peer has become a rival, list the findings about their absence under the rivals' finding.
+    """If a missing peer has become a rival, list the findings about missing peers under the rivals' finding.
 
-    Example: a node is restarted with another key. Its peers miss it, but the remedy is the key, not a start.
+    Example: a node is restarted with another key. Its peers miss it, but the remedy is the key, not a start. A finding
+    that also names a peer which is no rival keeps its own entry.
     """
     rivals = {rival.server for rival in node.service.rivals(now)}
-    missing = [peer for peer in peers if peer.state != "up"] if rivals else []
-    if not missing or any(rivals.isdisjoint(_addresses(node, peer)) for peer in missing):
-        return found
-    causes = ("other-server", "key-mismatch")
-    return [replace(x, causes=(*causes, *x.causes)) if x.name in _ABOUT_ABSENCE else x for x in found]
+    turned = {
+        peer.name or str(address_text(peer.address))
+        for peer in (peers if rivals else ())
+        if peer.state != "up" and not rivals.isdisjoint(_addresses(node, peer))
+    }
+
+    def with_cause(each: Finding) -> Finding:
+        is_explained = each.name in _ABOUT_ABSENCE and turned.issuperset(each.subjects)
+        return replace(each, causes=("other-server", "key-mismatch", *each.causes)) if is_explained else each
+
+    return list(map(with_cause, found)) if turned else found

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from ... import __version__, build
 from ...core import Node
+from ...core.state.blocks import BlockState
 from ...core.views import PeerView
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.reports import Complaint, LocalSetting
@@ -100,10 +101,12 @@ class Health:
         registry = inspect.registry(now)
         others = inspect.other_swarms(now)
         redundancy = inspect.redundancy(now)
+        has_partners = node.subnets.reach.has_partners
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
         found = daemon_findings(
-            view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off
-        )
+            view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off,
+            has_partners=has_partners,
+        )  # fmt: skip
         usage = node.subnets.usage(now)
         found += rotation_findings(self._cluster.rotation)
         found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
@@ -114,7 +117,7 @@ class Health:
         admitted = admission(node, judged)
         found += admitted.findings()
         found += service_findings(node, redundancy, now)
-        found += redundancy_findings(redundancy, inspect.forecast.takeover(now))
+        found += redundancy_findings(redundancy, inspect.forecast.takeover(now), totals.blocks[BlockState.CLAIMED])
         found += island_findings(peers, redundancy)
         ipv6 = None
         if totals.ipv6 is not None:
@@ -125,7 +128,9 @@ class Health:
         if self.alerts is not None:
             found += self.alerts.findings()
         found = blame_rivals(node, found, peers, now)
-        if inspect.is_muted or daemon.is_unplugged:  # the disk or the cable fails, so the partners hear nothing
+        # Partners also hear each other on a client link, but the nodes of a mesh only on the server link.
+        is_cut_off = daemon.is_unplugged if has_partners else not daemon.server_link_up
+        if inspect.is_muted or is_cut_off:
             found = known_while_muted(found)
         found.sort(key=lambda each: each.level != FAILING)
         wait = inspect.wait(now)

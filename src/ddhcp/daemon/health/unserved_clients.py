@@ -73,6 +73,9 @@ def _unanswered(
     if node.inspect.is_muted:
         cause = "this server cannot write to its disk"
         causes = ("store-failing",)
+    elif not node.inspect.can_announce:
+        cause = "the server link is down"
+        causes = ("server-link-down",)
     elif found.reason == SHORTAGE_OVER:
         cause = "no address was free. Now there is one, and clients ask again within about a minute"
         impact = Impact.NONE
@@ -125,7 +128,7 @@ def _why_free_ones_are_unusable(free: int, redundancy: RedundancyView) -> tuple[
             return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
     # This server's own free addresses end the shortage. So the time of a takeover is given only if those have no wait.
     if left_s := max(redundancy.recovering_s, redundancy.unconfirmed_s) or redundancy.takeover_s:
-        remedy = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
+        remedy = WHEN_TO_END if can_be_ended(redundancy) else "The wait ends by itself"
         return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {remedy}", []
     if elsewhere := partners_waits(redundancy):
         return f"{cause}, as {elsewhere}", []
