@@ -34,7 +34,8 @@ from support.virtual_lan import VirtualLan
 from support.virtual_mesh import MESH, VirtualMesh
 from support.virtual_swarm import VirtualSwarm
 
-SEEDS = range(int(os.environ.get("DDHCP_VERDICT_SEEDS", "4")))
+UNKNOWN_PARTNER = (5, 31)  # the seeds in which a server loses its disk during a partition
+SEEDS = sorted({*range(int(os.environ.get("DDHCP_VERDICT_SEEDS", "4"))), *UNKNOWN_PARTNER})
 STEPS = 5
 OPENINGS = ("restore", "crowd", None, None)  # so that even a few seeds leave a new device without an address
 ASKING_S = 10  # for which a device keeps asking

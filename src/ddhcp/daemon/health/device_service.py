@@ -18,6 +18,7 @@ from .admission import Admission
 from .findings import FAILING, WARNING, Impact
 from .occurrences import Finding, listed
 from .redundancy import labels
+from .rivals import rivals_on_client_links
 from .subnet_redundancy import PROVEN, UNPROVEN, UNREADY, Judgement
 
 if TYPE_CHECKING:
@@ -56,22 +57,25 @@ def device_service(
     has_gaps = Impact.SOME_DEVICES in impacts or (Impact.THIS_SERVER in impacts and not running)
     full_pools = {pool for each in found if each.name == "pool-full" for pool in each.subjects}
     waits = _shortest_waits(node, subnets, full_pools, now)
+    rivals = rivals_on_client_links(node, now)
     if has_gaps:
         known, about_known = SOME, "Some devices may get no address."
+    elif rivals and view.unconfirmed_s:  # this server may have lost their leases, and leaves them to its former partner
+        known, about_known = UNKNOWN, f"Known devices may depend on {listed(rivals)}."
     elif Impact.KNOWN_DEVICES in impacts:
         known, about_known = SOME, "Some known devices may get no renewal."
     else:
         known, about_known = ALL, "Known devices keep their addresses."
     sentences = [about_known]
     if waits:
-        new, about_new = _during_waits(waits, subnets, running)
+        new, about_new = _during_waits(waits, subnets, running, rivals)
         sentences.append(about_new)
     elif has_gaps:
         new = SOME
     elif any(each.name == "clients-unanswered" and each.impact is Impact.NEW_DEVICES for each in found):
         new = SOME  # the servers expect to have addresses, but clients have really gone without a reply
         sentences.append("Some new ones have got none.")
-    elif known == SOME:
+    elif known != ALL:
         new = ALL
         sentences.append("New ones get addresses.")
     else:
@@ -95,13 +99,15 @@ def _without_this_server(node: Node, running: Sequence[ReplicaPeerView]) -> repl
 
 
 def _during_waits(
-    waits: Mapping[str, float], subnets: Sequence[Judgement], running: Sequence[ReplicaPeerView]
+    waits: Mapping[str, float], subnets: Sequence[Judgement], running: Sequence[ReplicaPeerView], rivals: list[str]
 ) -> tuple[str, str]:
     """Return which new devices are served while some pools have no address for them, and a sentence that says so."""
     is_everywhere = all(each.subnet.network in waits for each in subnets)
     where = "" if is_everywhere else f" in {listed(list(waits))}"
     if cut_off := [peer for peer in running if peer.state != "up"]:
         return UNKNOWN, f"New ones{where} depend on {labels(cut_off)}, which is cut off."
+    if rivals:  # such as the partner of a server that has lost its disk during a partition
+        return UNKNOWN, f"New ones{where} depend on {listed(rivals)}, which is no partner."
     # Partners that have just started, or have an older version, do not report their waits.
     has_reports = any(partner.pools_open_at is not None for each in subnets for partner in each.servers[1:])
     if running and not has_reports:

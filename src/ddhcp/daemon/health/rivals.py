@@ -66,6 +66,11 @@ def rival_findings(node: Node, now: float) -> Iterator[Finding]:
         yield _foreign(server, acceptance(node, server.server))
 
 
+def rivals_on_client_links(node: Node, now: float) -> list[str]:
+    """Return the rivals that this node's clients can reach. Those have an IPv4 address; the others a link-local one."""
+    return [rival.server for rival in node.service.rivals(now) if rival.is_leasing and ":" not in rival.server]
+
+
 def acceptance(node: Node, server: str) -> Remedy:
     """Return the command that appends a foreign server to `accepted-servers`."""
     accepted = map(server_text, node.config.policy.accepted_servers)
