@@ -133,7 +133,7 @@ def objections(node: Node, current: Values, changes: Changes) -> Iterator[Reques
 
     Such a reservation has a new name that cannot be a host name, or an address that is withheld from all clients.
     """
-    keys = [key for key in changes if key.removeprefix(IPV6).startswith(RESERVATION)]
+    keys = _reservation_keys(changes)
     # A reservation that moves to another key may keep its name, so the names of all changed entries count.
     stored_names = {_fields(key, current).get(dhcp.HOST_HOSTNAME.name) for key in keys}
     for key in keys:
@@ -150,11 +150,15 @@ def objections(node: Node, current: Values, changes: Changes) -> Iterator[Reques
 def denial_warnings(node: Node, changes: Changes) -> Iterator[str]:
     """Warn of each new or changed reservation whose device is denied."""
     denied = node.config.policy.denied
-    keys = [key for key in changes if key.removeprefix(IPV6).startswith(RESERVATION)] if denied else []
+    keys = _reservation_keys(changes) if denied else []
     macs = [mac for key in keys for mac in _fields(key, changes).get(dhcp.HOST_MAC.name, ())]
     for mac in dict.fromkeys(macs):
         if mac in denied:
             yield f"{mac.hex(':')} is denied, and gets no address until `ddhcpctl deny --remove {mac.hex(':')}`"
+
+
+def _reservation_keys(changes: Changes) -> list[str]:
+    return [key for key in changes if key.removeprefix(IPV6).startswith(RESERVATION)]
 
 
 def _fields(key: str, values: Changes) -> Mapping[str, Any]:

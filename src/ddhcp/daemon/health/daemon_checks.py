@@ -61,9 +61,14 @@ class DaemonState:
     client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
 
     @property
+    def has_client_link(self) -> bool:
+        """Whether any client interface is usable for DHCPv4."""
+        return not set(self.client_interfaces) <= set(self.clients_missing)
+
+    @property
     def is_unplugged(self) -> bool:
         """Whether the server interface and all client interfaces are down."""
-        is_any_client_link_up = not set(self.client_interfaces) <= set(self.clients_missing) or bool(self.dhcp6.up)
+        is_any_client_link_up = self.has_client_link or bool(self.dhcp6.up)
         return not self.server_link_up and bool(self.clients_missing) and not is_any_client_link_up
 
 
@@ -128,7 +133,6 @@ def _links(daemon: DaemonState, *, has_partners: bool) -> Iterable[Finding]:
             f"Names in swarm.peers cannot be resolved: {listed(daemon.peers_unresolved)}. Earlier answers stay in use. "
             "Check the spelling and the name server, or give IP addresses.",
         )
-    is_any_up = not set(daemon.client_interfaces) <= set(daemon.clients_missing)
     for name in daemon.clients_missing:
         why = daemon.client_faults.get(name) or f"check `ip address show {name}`"
         lack = "is not served, so its clients get no replies"
@@ -139,7 +143,7 @@ def _links(daemon: DaemonState, *, has_partners: bool) -> Iterable[Finding]:
         yield finding(
             "client-link-down",
             f"The client interface {name} {lack}: {why}.{hint}",
-            is_failing=not is_any_up,
+            is_failing=not daemon.has_client_link,
             subjects=[name],
         )
     for name, servers in list(daemon.held_back.items())[:MAX_NAMED]:
@@ -156,7 +160,7 @@ def _links(daemon: DaemonState, *, has_partners: bool) -> Iterable[Finding]:
             "network yet (swarm.wait-for-policy). For DHCPv6 alone on an interface with IPv4, set "
             "ipv6-only-interfaces. The shared configuration comes from any server with the same key. If no server has "
             "that subnet, add it or restore a backup: ddhcpctl config apply FILE",
-            is_failing=not is_any_up,
+            is_failing=not daemon.has_client_link,
         )
 
 

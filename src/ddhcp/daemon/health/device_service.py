@@ -18,7 +18,6 @@ from .admission import Admission
 from .findings import FAILING, WARNING, Impact
 from .occurrences import Finding, listed
 from .redundancy import labels
-from .rivals import rivals_on_client_links
 from .subnet_redundancy import PROVEN, UNPROVEN, UNREADY, Judgement
 
 if TYPE_CHECKING:
@@ -39,9 +38,14 @@ def device_service(
     view: RedundancyView,
     judged: Iterable[Judgement],
     admitted: Admission,
+    rivals: list[str],
     now: float,
 ) -> replies.DeviceService:
-    """Return the status's "devices" object. ``judged``: each subnet with the state of its servers."""
+    """Return the status's "devices" object.
+
+    ``judged``: each subnet with the state of its servers. ``rivals``: the servers that are no partners, but lease from
+    the same ranges to this server's clients.
+    """
     running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
     serves_nobody = any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found)
     if serves_nobody:
@@ -57,7 +61,6 @@ def device_service(
     has_gaps = Impact.SOME_DEVICES in impacts or (Impact.THIS_SERVER in impacts and not running)
     full_pools = {pool for each in found if each.name == "pool-full" for pool in each.subjects}
     waits = _shortest_waits(node, subnets, full_pools, now)
-    rivals = rivals_on_client_links(node, now)
     if has_gaps:
         known, about_known = SOME, "Some devices may get no address."
     elif rivals and view.unconfirmed_s:  # this server may have lost their leases, and leaves them to its former partner

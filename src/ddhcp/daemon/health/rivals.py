@@ -66,9 +66,9 @@ def rival_findings(node: Node, now: float) -> Iterator[Finding]:
         yield _foreign(server, acceptance(node, server.server))
 
 
-def rivals_on_client_links(node: Node, now: float) -> list[str]:
+def rivals_on_client_links(rivals: Sequence[RivalView]) -> list[str]:
     """Return the rivals that this node's clients can reach. Those have an IPv4 address; the others a link-local one."""
-    return [rival.server for rival in node.service.rivals(now) if rival.is_leasing and ":" not in rival.server]
+    return [rival.server for rival in rivals if rival.is_leasing and ":" not in rival.server]
 
 
 def acceptance(node: Node, server: str) -> Remedy:
@@ -132,17 +132,21 @@ def _about_rivals(alike: list[RivalView], remedy: str, names: dict[str, str]) ->
     )
 
 
-def blame_rivals(node: Node, found: list[Finding], peers: Sequence[PeerView], now: float) -> list[Finding]:
+def blame_rivals(
+    node: Node, found: list[Finding], peers: Sequence[PeerView], rivals: Sequence[RivalView]
+) -> list[Finding]:
     """If a missing peer has become a rival, list the findings about missing peers under the rivals' finding.
 
     Example: a node is restarted with another key. Its peers miss it, but the remedy is the key, not a start. A finding
     that also names a peer which is no rival keeps its own entry.
     """
-    rivals = {rival.server for rival in node.service.rivals(now)}
+    if not rivals:
+        return found
+    servers = {rival.server for rival in rivals}
     turned = {
         peer.name or str(address_text(peer.address))
-        for peer in (peers if rivals else ())
-        if peer.state != "up" and not rivals.isdisjoint(_addresses(node, peer))
+        for peer in peers
+        if peer.state != "up" and not servers.isdisjoint(_addresses(node, peer))
     }
 
     def with_cause(each: Finding) -> Finding:

@@ -29,7 +29,7 @@ from .muted import known_while_muted
 from .occurrences import Finding, finding, worst_level
 from .own_address import own_address_findings
 from .redundancy import is_off, redundancy_findings, redundancy_status
-from .rivals import blame_rivals, rival_findings
+from .rivals import blame_rivals, rival_findings, rivals_on_client_links
 from .sources import AlertSender, Daemon
 from .stop_safety import stop_safety
 from .subnet_redundancy import SubnetRedundancy
@@ -127,7 +127,8 @@ class Health:
             found += [*ipv6_findings, *ignored_clients(node, self._recent, now)]
         if self.alerts is not None:
             found += self.alerts.findings()
-        found = blame_rivals(node, found, peers, now)
+        rivals = node.service.rivals(now)
+        found = blame_rivals(node, found, peers, rivals)
         # Partners also hear each other on a client link, but the nodes of a mesh only on the server link.
         is_cut_off = daemon.is_unplugged if has_partners else not daemon.server_link_up
         if inspect.is_muted or is_cut_off:
@@ -150,7 +151,7 @@ class Health:
             "client_address": inspect.client_address(inspect.address) or None,
             "health": level,
             "ready": is_ready,
-            "devices": device_service(node, found, redundancy, judged, admitted, now),
+            "devices": device_service(node, found, redundancy, judged, admitted, rivals_on_client_links(rivals), now),
             "failover": failover.as_json(
                 redundancy, node.config.replicas, is_ready=is_ready, is_closed=admitted.is_closed
             ),
