@@ -126,8 +126,8 @@ class Levels(ABC, Generic[S]):
 
         ``guard`` is a further condition that each of these classes gets.
 
-        Options share a class where their order allows. If the boot file has decisions for A, then B, and the router for
-        B, then A, the classes are A, B and a second A, so that A still wins for the router.
+        Options share a class where their order allows. Example: the boot file is decided for A and then B, but the
+        router for B and then A. The classes are then A, B and a second A. That second class lets A win for the router.
         """
         sharing: dict[tuple[Key, Decisions], list[S]] = {}
         for subnet, parameters in conditional.items():

@@ -246,8 +246,10 @@ class BlockClaimer(Component):
     def _doubt(self, index: BlockIndex, now: float) -> float:
         """Return a sort key for a free block: the lower the value, the safer the block.
 
-        The value is ``TRUSTED``, ``SILENT_SHARE`` for a block in a silent node's share, the time at which the block's
-        possible user fell silent, or infinity if a node with another block size claims the block.
+        * ``TRUSTED``: no silent node can be using the block.
+        * ``SILENT_SHARE``: the block is in a silent node's share.
+        * An instant: a node that may be using the block fell silent then.
+        * Infinity: a node with another block size claims the block.
         """
         since = self._silences.of_block(index, now)
         if since == TRUSTED and self._silences.of_node(self._placement.first_sharer(index), now) != TRUSTED:

@@ -1,9 +1,8 @@
 """Store the old swarm key while the servers change over to a new one (a "rotation").
 
 During a rotation a server accepts both keys. At its end, one command must make all servers drop the old key, but the
-service cannot write to /etc. So the new key replaces the old one in the key file at the start of the rotation, and the
-old key is kept beside the lease store, where the daemon can delete it. If this file is lost, the server accepts fewer
-keys, never more.
+service cannot write to /etc. So the key file gets the new key at the start of the rotation. The old key moves to a file
+beside the lease store, where the daemon can delete it. If that file is lost, the server accepts fewer keys, never more.
 """
 
 from __future__ import annotations

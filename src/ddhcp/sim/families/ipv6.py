@@ -15,8 +15,8 @@ from ..topology import DELEGATED, DELEGATED_LENGTH, Segment, default_addresses6,
 from .family import Fixed
 from .ordinary import draw_setup
 
-# The probabilities that a LAN has no IPv4, that its IPv6 subnet has no range, and that an edited, local subnet is
-# configured as ``::/64`` and so follows the prefix of the servers' interface.
+# Three probabilities, in this order. A LAN has no IPv4. Its IPv6 subnet has no range. An edited, local subnet is
+# configured as ``::/64``, and so follows the prefix of the servers' interface.
 ONLY_IPV6_SHARE = 1 / 3
 WHOLE_SUBNET_SHARE = 0.3
 FOLLOWED_SHARE = 0.5
