@@ -112,8 +112,11 @@ def test_a_site_with_its_own_subnet_serves_after_a_restart_and_while_cut_off(
     first = mesh.wait_for_event(mesh.join(1, UDHCPC), GRANTED, PATIENCE_S)
     blocks = set(mesh.nodes[1].blocks())
     mesh.nodes[1].stop()
+    wait_until(lambda: blocks & set(mesh.nodes[0].blocks()), PATIENCE_S, "the handover")
     start(1)
-    wait_until(lambda: blocks & set(mesh.nodes[1].blocks()), PATIENCE_S, "its former block")
+    # The restarted node lists its stored blocks at once, but owns them only when the other site has given them back.
+    # Until then, that site's claim limits a lease to 18 hours.
+    wait_until(lambda: "block-taken-over" in mesh.nodes[1].read_log(), PATIENCE_S, "its former block")
     second = mesh.wait_for_event(mesh.join(1, UDHCPC), GRANTED, PATIENCE_S)
     run("ip", "address", "flush", "dev", layout.server_port(1))
     third = mesh.wait_for_lease(mesh.join(1, UDHCPC), PATIENCE_S)
