@@ -22,6 +22,7 @@ import block_states
 from ddhcp.core.policy import OWN_OPTIONS6
 from ddhcp.daemon.cli import build_parser
 from ddhcp.daemon.health.findings import CHECK_FINDINGS, STATUS_FINDINGS, FindingType
+from ddhcp.daemon.http.metric_catalogue import GROUPS, MetricType
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS, LogEvent
 from ddhcp.dhcp6 import options as options6
 from ddhcp.settings.render import abbreviate, example, option_table, reference
@@ -94,6 +95,15 @@ def finding_table(findings: Iterable[FindingType]) -> str:
     return "\n".join(rows) + "\n"
 
 
+def metric_table(metrics: Iterable[MetricType]) -> str:
+    """Generate a table of metrics for docs/how-to/metrics.md."""
+    rows = ["| metric | labels | meaning |", "| --- | --- | --- |"]
+    for each in metrics:
+        labels = ("le",) if each.kind == "histogram" else each.labels
+        rows.append(f"| `{each.name}` | {', '.join(f'`{label}`' for label in labels)} | {each.meaning} |")
+    return "\n".join(rows) + "\n"
+
+
 def option_table6() -> str:
     """Generate the table of DHCPv6 option names for docs/reference/options.md."""
     rows = ["| code | names | value |", "| --- | --- | --- |"]
@@ -143,7 +153,9 @@ def documents() -> dict[Path, str]:
         ROOT / "docs/reference/events.md": events(),
         api: replace_generated(api, api_paths.table()),
         configuration: replace_generated(configuration, reference()),
-        metrics: replace_generated(metrics, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS)),
+        metrics: replace_generated(
+            metrics, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS), *map(metric_table, GROUPS)
+        ),
         options: replace_generated(options, option_table(), option_table6()),
     }
 

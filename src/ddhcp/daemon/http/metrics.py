@@ -1,16 +1,16 @@
-"""Export Prometheus metrics. A test checks them against docs/how-to/metrics.md.
+"""Export the values of the Prometheus metrics, which ``metric_catalogue.py`` defines.
 
-Each scrape converts the replies of the commands ``status`` and ``subnets``; nothing is counted here. The help text of
-each metric says what it means.
+Each scrape converts the replies of the commands ``status`` and ``subnets``; nothing is counted here.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Literal, cast
+import math
+from collections.abc import Iterator, Mapping
+from typing import cast
 
 from prometheus_client import CollectorRegistry
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, InfoMetricFamily
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -21,6 +21,7 @@ from ..health.device_service import ALL, UNKNOWN
 from ..health.findings import FAILING, STATUS_FINDINGS
 from ..health.redundancy import PHASES
 from ..health.subnet_redundancy import UNUSED
+from .metric_catalogue import METRICS, MetricType
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 
@@ -30,8 +31,9 @@ _GAUGES = frozenset({"dhcp.waiting", "swarm.forwards", "ddhcp.peers"})
 _WATCHED_EVENTS = ("blocks_lost", "disputes_won", "claims_yielded")
 _DIRECTIONS = {"recv": "received", "send": "sent"}
 
-_UsageKey = Literal["size", "used", "free"]
 Labelled = dict[tuple[str, ...], int]  # a metric's values by their labels; ``values[label,]`` has one label
+_Value = float | Labelled | Histogram
+_Values = Iterator[tuple[str, _Value]]  # by the name of the metric
 
 
 class DhcpCounters:
@@ -90,209 +92,142 @@ class Counters:
                 self.swarm_events[rest if area == "swarm" else name,] = value
 
 
-def _counter(name: str, text: str, labels: tuple[str, ...], values: Labelled) -> Metric:
-    metric = CounterMetricFamily(name, text, labels=labels)
-    for key, value in values.items():
-        metric.add_metric(key, value)
-    return metric
-
-
-def _gauge(name: str, text: str, value: float) -> Metric:
-    return GaugeMetricFamily(name, text, value=value)
-
-
-def _gauges(name: str, text: str, label: str, values: Mapping[str, float]) -> Metric:
-    metric = GaugeMetricFamily(name, text, labels=(label,))
-    for key, value in values.items():
-        metric.add_metric((key,), value)
-    return metric
-
-
-def _histogram(name: str, text: str, histogram: Histogram) -> Metric:
-    rows = histogram.cumulative()
-    buckets = [("+Inf" if bound == float("inf") else repr(bound), number) for bound, number in rows]
-    return HistogramMetricFamily(name, text, buckets=buckets, sum_value=histogram.sum_s)
-
-
 class Measured(replies.Status, replies.Subnets):
     """The replies from which the metrics derive."""
 
 
 class _Snapshot(Collector):
-    def __init__(self, status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> None:
-        self._status = status
-        self._histograms = histograms
-        self._requests = requests
+    """Hands the values of one scrape to the Prometheus library."""
+
+    def __init__(self, values: _Values) -> None:
+        self._values = values
 
     def collect(self) -> Iterator[Metric]:
-        yield from _node(self._status)
-        yield from _redundancy(self._status["redundancy"])
-        yield from _subnet_redundancy([*self._status.get("subnets", ()), *self._status.get("subnets6", ())])
-        counters = Counters(self._status["statistics"])
-        yield from _dhcp_counters("ddhcp_dhcp", "DHCP", counters.dhcp["dhcp"])
-        yield _counter("ddhcp_dhcp_bytes", "Bytes of DHCP packets", ("direction",), counters.dhcp["dhcp"].bytes)
-        if ipv6 := self._status.get("ipv6"):
-            yield from _ipv6(self._status, ipv6)
-            yield from _dhcp_counters("ddhcp_dhcp6", "DHCPv6", counters.dhcp["dhcp6"])
-        yield from _counters(counters)
-        yield _histogram(
-            "ddhcp_dhcp_handling_seconds", "Processing time of a DHCP message, excluding disk writes",
-            self._histograms["handling"],
-        )  # fmt: skip
-        yield _histogram("ddhcp_store_commit_seconds", "Duration of lease store commits", self._histograms["commit"])
-        yield _counter("ddhcp_http_requests", "HTTP requests by status", ("status",), self._requests)
+        return (_family(METRICS[name], value) for name, value in self._values)
 
 
-def _node(status: Measured) -> Iterable[Metric]:
-    info = InfoMetricFamily("ddhcp", "Software version, ID, pool and name of the node")
-    info.add_metric(
-        (),
-        {
-            "version": status["version"], "node_id": status["node_id"], "pool": status["pool"]["network"],
-            "name": status.get("name") or "",
-        },
-    )  # fmt: skip
-    yield info
-    yield _gauge("ddhcp_start_time_seconds", "Start time of the daemon, in Unix time", status["started_at"])
-    yield _gauge("ddhcp_pool_addresses", "Addresses in the pool", status["pool"]["addresses"])
-    gauges: tuple[tuple[str, _UsageKey, str], ...] = (
-        ("ddhcp_subnet_addresses", "size", "Dynamic addresses of a subnet"),
-        ("ddhcp_subnet_used_addresses", "used", "Dynamic addresses in use in the whole swarm"),
-        ("ddhcp_subnet_free_addresses", "free", "Dynamic addresses that are free in the whole swarm"),
-    )
-    for name, key, text in gauges:
-        yield _gauges(name, text, "subnet", {row["network"]: row[key] for row in status.get("subnets", ())})
-    yield _gauge("ddhcp_pool_block_size", "Addresses per block", status["pool"]["block_size"])
-    yield _gauges(
-        "ddhcp_pool_blocks",
-        "Blocks in the pool by state, as seen by this node",
-        "state",
-        cast("Mapping[str, int]", status["blocks"]),
-    )
-    leases = {state: status["leases"][state] for state in ("leased", "offered", "free")}
-    yield _gauges("ddhcp_leases", "Addresses in this node's blocks by state", "state", leases)
-    yield _gauge("ddhcp_clients_waiting", "Clients waiting for a free address", status["leases"]["waiting"])
-    peers = {kind: status["peers"][kind] for kind in ("ddhcp", "classic")}
-    peers["unknown"] = status["peers"]["known"] - sum(peers.values())
-    yield _gauges("ddhcp_peers", "Known peers", "kind", peers)
+def _family(metric: MetricType, value: _Value) -> Metric:
+    if isinstance(value, Histogram):
+        buckets = [("+Inf" if bound == math.inf else repr(bound), number) for bound, number in value.cumulative()]
+        return HistogramMetricFamily(metric.name, metric.help, buckets=buckets, sum_value=value.sum_s)
+    family_type = CounterMetricFamily if metric.kind == "counter" else GaugeMetricFamily
+    family = family_type(metric.name, metric.help, labels=metric.labels)
+    samples = value if isinstance(value, Mapping) else {(): value}
+    for labels, sample in samples.items():
+        family.add_metric(labels, sample)
+    return family
+
+
+def _server(status: Measured) -> _Values:
+    yield "ddhcp_info", {(status["version"], status["node_id"], status["pool"]["network"], status.get("name") or ""): 1}
+    yield "ddhcp_start_time_seconds", status["started_at"]
+    peers = status["peers"]
+    unknown = peers["known"] - peers["ddhcp"] - peers["classic"]
+    yield "ddhcp_peers", {("ddhcp",): peers["ddhcp"], ("classic",): peers["classic"], ("unknown",): unknown}
     if registry := status.get("registry"):
-        yield _gauge("ddhcp_registry_up", "Whether etcd is reachable", not registry["is_away"])
-        yield _gauge(
-            "ddhcp_registry_left_seconds", "Time until this node's block claims expire in etcd", registry["left_s"]
-        )
-    yield _gauge("ddhcp_server_link_up", "Whether the interface to the peers is up", status["server_link"] == "up")
-    yield _gauge("ddhcp_client_links_missing", "Unavailable client interfaces", len(status["clients_missing"]))
-    yield _gauge("ddhcp_learning", "Whether the node is still learning its peers' address blocks", status["learning"])
-    yield _gauge(
-        "ddhcp_store_failing", "1 while commits to the lease store fail or hang", status["store_error"] is not None
-    )
-    margin_s = status["promise_margin_s"]
-    if margin_s is not None:
-        yield _gauge(
-            "ddhcp_promise_margin_seconds", "Time until this node's first address block claim expires", margin_s
-        )
-    yield _gauge("ddhcp_failing", "Whether a health problem is rated as failing", status["health"] == FAILING)
-    unserved = {kind: status["devices"][kind] not in (ALL, UNKNOWN) for kind in ("known", "new")}
-    yield _gauges("ddhcp_devices_unserved", "Whether some known or new devices get no address", "devices", unserved)
+        yield "ddhcp_registry_up", not registry["is_away"]
+        yield "ddhcp_registry_left_seconds", registry["left_s"]
+    yield "ddhcp_server_link_up", status["server_link"] == "up"
+    yield "ddhcp_client_links_missing", len(status["clients_missing"])
+    yield "ddhcp_learning", status["learning"]
+    yield "ddhcp_store_failing", status["store_error"] is not None
+    if (margin_s := status["promise_margin_s"]) is not None:
+        yield "ddhcp_promise_margin_seconds", margin_s
+    yield "ddhcp_failing", status["health"] == FAILING
+    devices = status["devices"]
+    yield "ddhcp_devices_unserved", {(kind,): devices[kind] not in (ALL, UNKNOWN) for kind in ("known", "new")}
     present = {problem["name"] for problem in status["problems"]}
-    yield _gauges(
-        "ddhcp_problem",
-        "Whether a health problem is present",
-        "name",
-        {each.name: each.name in present for each in STATUS_FINDINGS},
-    )
+    yield "ddhcp_problem", {(each.name,): each.name in present for each in STATUS_FINDINGS}
 
 
-def _redundancy(status: replies.Redundancy) -> Iterable[Metric]:
-    yield _gauge("ddhcp_leases_stored", "Active leases on this node, replicas included", status["leases"])
-    yield _gauge("ddhcp_leases_unreplicated", "Stored leases that lack a reachable replica", status["unreplicated"])
-    yield _gauge("ddhcp_recovering_seconds", "Time until allocation resumes after data loss", status["recovering_s"])
-    yield _gauge(
-        "ddhcp_lease_cap_seconds",
-        "Lease time limit due to ddhcpd or older peers; 0 if none",
-        status["lease_cap_s"] or 0,
-    )
-    states = GaugeMetricFamily(
-        "ddhcp_peer_state", "State of each peer that shares leases", labels=("peer", "address", "state")
-    )
+def _pool(status: Measured) -> _Values:
+    yield "ddhcp_pool_addresses", status["pool"]["addresses"]
+    subnets = status.get("subnets", ())
+    yield "ddhcp_subnet_addresses", {(row["network"],): row["size"] for row in subnets}
+    yield "ddhcp_subnet_used_addresses", {(row["network"],): row["used"] for row in subnets}
+    yield "ddhcp_subnet_free_addresses", {(row["network"],): row["free"] for row in subnets}
+    yield "ddhcp_pool_block_size", status["pool"]["block_size"]
+    blocks = cast("Mapping[str, int]", status["blocks"])
+    yield "ddhcp_pool_blocks", {(state,): count for state, count in blocks.items()}
+    yield "ddhcp_leases", {(state,): status["leases"][state] for state in ("leased", "offered", "free")}
+    yield "ddhcp_clients_waiting", status["leases"]["waiting"]
+
+
+def _redundancy(status: replies.Redundancy) -> _Values:
+    yield "ddhcp_leases_stored", status["leases"]
+    yield "ddhcp_leases_unreplicated", status["unreplicated"]
+    yield "ddhcp_recovering_seconds", status["recovering_s"]
+    yield "ddhcp_wait_seconds", status["wait_s"]
+    yield "ddhcp_lease_cap_seconds", status["lease_cap_s"] or 0
+    states: Labelled = {}
+    phases: Labelled = {}
     for peer in status["peers"]:
         address = peer["address"] or ""
+        name = peer["name"] or address
         for state in ("up", "unreachable", "down"):
-            states.add_metric((peer["name"] or address, address, state), peer["state"] == state)
-    yield states
-    phases = GaugeMetricFamily(
-        "ddhcp_peer_phase", "Failover state of each peer that shares leases", labels=("peer", "address", "phase")
-    )
-    for peer in status["peers"]:
-        address = peer["address"] or ""
+            states[name, address, state] = peer["state"] == state
         for phase in PHASES:
-            phases.add_metric((peer["name"] or address, address, phase), peer["phase"] == phase)
-    yield phases
-    yield _gauge("ddhcp_wait_seconds", "Time until all waits for unknown leases have ended", status["wait_s"])
+            phases[name, address, phase] = peer["phase"] == phase
+    yield "ddhcp_peer_state", states
+    yield "ddhcp_peer_phase", phases
 
 
-def _subnet_redundancy(subnets: list[replies.SubnetFields]) -> Iterable[Metric]:
+def _subnet_redundancy(subnets: list[replies.SubnetFields]) -> _Values:
     used = {row["network"]: row["redundancy"] for row in subnets if row["redundancy"]["state"] != UNUSED}
-    yield _gauges(
-        "ddhcp_subnet_proven_servers",
-        "Servers that the clients of a subnet demonstrably reach",
-        "subnet",
-        {network: redundancy["proven"] for network, redundancy in used.items()},
-    )
-    yield _gauges(
-        "ddhcp_subnet_possible_servers",
-        "Proven servers of a subnet, and those without evidence",
-        "subnet",
-        {network: redundancy["possible"] for network, redundancy in used.items()},
-    )
+    yield "ddhcp_subnet_proven_servers", {(network,): servers["proven"] for network, servers in used.items()}
+    yield "ddhcp_subnet_possible_servers", {(network,): servers["possible"] for network, servers in used.items()}
 
 
-def _ipv6(status: Measured, ipv6: replies.Status6) -> Iterable[Metric]:
-    pools: dict[tuple[str, str], replies.Usage] = {}
+def _ipv6(status: Measured, ipv6: replies.Status6) -> _Values:
+    pools: dict[tuple[str, ...], replies.Usage] = {}
     for subnet in status.get("subnets6", ()):
         pools[subnet["network"], "addresses"] = subnet
         pools.update({(subnet["network"], pool["prefix"]): pool for pool in subnet["prefix_pools"]})
-    gauges: tuple[tuple[_UsageKey, str], ...] = (("size", ""), ("used", " that are in use"), ("free", " that are free"))
-    for key, text in gauges:
-        help_text = f"Dynamic addresses of an IPv6 subnet, or prefixes of a pool{text}, in the whole swarm"
-        metric = GaugeMetricFamily(f"ddhcp_dhcp6_pool_{key}", help_text, labels=("subnet", "pool"))
-        for labels, usage in pools.items():
-            metric.add_metric(labels, usage[key])
-        yield metric
-    leases = ipv6["leases"]
-    redundancy = status["redundancy"]
-    by_state = {state: leases[state] for state in ("leased", "offered", "free")}
-    yield _gauges("ddhcp_dhcp6_leases", "Addresses and prefixes in this node's blocks by state", "state", by_state)
-    yield _gauge("ddhcp_dhcp6_clients_waiting", "IAs waiting for a free address or prefix", leases["waiting"])
-    yield _gauge("ddhcp_dhcp6_leases_stored", "Active DHCPv6 leases, replicas included", redundancy["leases6"])
-    yield _gauge("ddhcp_dhcp6_leases_unreplicated", "Those that lack a reachable replica", redundancy["unreplicated6"])
-    yield _gauge("ddhcp_dhcp6_routes", "Routes to delegated prefixes that this node keeps", ipv6["routes"])
+    yield "ddhcp_dhcp6_pool_size", {labels: usage["size"] for labels, usage in pools.items()}
+    yield "ddhcp_dhcp6_pool_used", {labels: usage["used"] for labels, usage in pools.items()}
+    yield "ddhcp_dhcp6_pool_free", {labels: usage["free"] for labels, usage in pools.items()}
+    yield "ddhcp_dhcp6_leases", {(state,): ipv6["leases"][state] for state in ("leased", "offered", "free")}
+    yield "ddhcp_dhcp6_clients_waiting", ipv6["leases"]["waiting"]
+    yield "ddhcp_dhcp6_leases_stored", status["redundancy"]["leases6"]
+    yield "ddhcp_dhcp6_leases_unreplicated", status["redundancy"]["unreplicated6"]
+    yield "ddhcp_dhcp6_routes", ipv6["routes"]
 
 
-def _dhcp_counters(prefix: str, name: str, counters: DhcpCounters) -> Iterable[Metric]:
-    yield _counter(f"{prefix}_packets", f"{name} packets", ("direction",), counters.packets)
-    yield _counter(f"{prefix}_messages", f"{name} messages by type", ("direction", "type"), counters.messages)
-    yield _counter(f"{prefix}_drops", f"{name} packets dropped", ("reason",), counters.drops)
-    text = f"{name} requests with a special outcome, such as no free address"
-    yield _counter(f"{prefix}_outcomes", text, ("outcome",), counters.outcomes)
+def _dhcp_counters(prefix: str, counters: DhcpCounters) -> _Values:
+    yield f"{prefix}_packets_total", counters.packets
+    yield f"{prefix}_messages_total", counters.messages
+    yield f"{prefix}_drops_total", counters.drops
+    yield f"{prefix}_outcomes_total", counters.outcomes
 
 
-def _counters(counters: Counters) -> Iterable[Metric]:
-    labels = ("direction", "channel")
-    yield _counter("ddhcp_swarm_packets", "Packets between nodes", labels, counters.swarm_packets)
-    yield _counter("ddhcp_swarm_bytes", "Bytes of packets between nodes", labels, counters.swarm_bytes)
-    yield _counter("ddhcp_swarm_messages", "Messages between nodes", ("direction", "message"), counters.swarm_messages)
-    yield _counter("ddhcp_swarm_drops", "Peer packets dropped", ("reason",), counters.swarm_drops)
-    yield _counter(
-        "ddhcp_swarm_events", "Peer protocol events, such as lost address blocks", ("event",), counters.swarm_events
-    )
-    yield _counter(
-        "ddhcp_daemon_events", "Internal errors and dropped work by event", ("event",), counters.daemon_events
-    )
+def _swarm_counters(counters: Counters) -> _Values:
+    yield "ddhcp_swarm_packets_total", counters.swarm_packets
+    yield "ddhcp_swarm_bytes_total", counters.swarm_bytes
+    yield "ddhcp_swarm_messages_total", counters.swarm_messages
+    yield "ddhcp_swarm_drops_total", counters.swarm_drops
+    yield "ddhcp_swarm_events_total", counters.swarm_events
+
+
+def _values(status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> _Values:
+    yield from _server(status)
+    yield from _pool(status)
+    yield from _redundancy(status["redundancy"])
+    yield from _subnet_redundancy([*status.get("subnets", ()), *status.get("subnets6", ())])
+    counters = Counters(status["statistics"])
+    yield from _dhcp_counters("ddhcp_dhcp", counters.dhcp["dhcp"])
+    yield "ddhcp_dhcp_bytes_total", counters.dhcp["dhcp"].bytes
+    if ipv6 := status.get("ipv6"):
+        yield from _ipv6(status, ipv6)
+        yield from _dhcp_counters("ddhcp_dhcp6", counters.dhcp["dhcp6"])
+    yield from _swarm_counters(counters)
+    yield "ddhcp_daemon_events_total", counters.daemon_events
+    yield "ddhcp_dhcp_handling_seconds", histograms["handling"]
+    yield "ddhcp_store_commit_seconds", histograms["commit"]
+    yield "ddhcp_http_requests_total", requests
 
 
 def exposition(status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:
     """Render the node's status in the Prometheus text format. ``requests`` counts HTTP requests by status code."""
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Snapshot(status, histograms, requests))
+    registry.register(_Snapshot(_values(status, histograms, requests)))
     return generate_latest(registry)
