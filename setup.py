@@ -2,6 +2,16 @@
 
 The Python sources are always included, so the package also runs on a Python for which it was not compiled.
 DDHCP_COMPILE selects the build: unset or "0" pure Python; "1" compiled; "simulator" with the simulator compiled too.
+
+Rules for the compiled modules:
+
+* Code that mypy accepts may raise when compiled, such as ``data[slice(1, 3)]`` of bytes.
+* ``min`` and ``max`` are compiled only with two arguments, and a global only if it is ``Final``.
+* Dataclasses created for every packet are not ``frozen``, because that slows their constructors. A compiled frozen
+  dataclass can be copied or pickled only if it is registered with ``ddhcp.primitives.pickling``, like the public ones.
+* ``primitives/identifiers.py`` has the types that mypy keeps apart, such as ``Address``, and says which values stay
+  plain. In pure Python each conversion costs time, so convert only where a value is computed, decoded or loaded.
+  Server identifiers and a datagram's source and destination are plain ``int`` too.
 """
 
 from __future__ import annotations

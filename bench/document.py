@@ -276,7 +276,8 @@ def _memory(results: Results) -> str:
         ["memory without leases", _memory_mb(results, "small"), _memory_mb(results, "empty")],
         ["with `--http`", _memory_mb(results, "small_http"), _memory_mb(results, "http")],
     ]
-    return _table(["", "small", "large"], rows)
+    lease_bytes = _median(results, f"{SINGLE.name} {DDHCP}", "memory", "lease_bytes")
+    return f"{_table(['', 'small', 'large'], rows)}\n\nEach lease adds {lease_bytes} bytes, caches included."
 
 
 def _details(results: Results) -> str:
@@ -284,7 +285,6 @@ def _details(results: Results) -> str:
         return _median(results, key, *path, form=f"{{:,.{digits}f}}")
 
     rows = {
-        "Memory for each new lease, caches included": f"{figure('single ddhcp', 'memory', 'lease_bytes')} bytes",
         f"Start with {figure('startup', 'leases')} leases": (
             f"{figure('startup', 'full', 'ready_s', digits=1)} s and {_memory_mb(results, 'full')}; "
             f"{figure('startup', 'empty', 'ready_s', digits=1)} s with none"

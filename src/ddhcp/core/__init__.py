@@ -19,6 +19,23 @@ The layers, from the highest to the lowest:
 * ``definitions/``: the values of a policy: subnets, classes, reservations, and the layout of slots
 * ``ipv6/``: IPv6 prefixes, and their slots in the lease table
 
+Each of these questions has one owner:
+
+* what a client's key holds: ``../dhcp/keys.py``
+* whether a request or record is from a lease's client: ``relation`` in ``state/relation.py``
+* how long a lease is, and why: ``LeaseTimes.length`` in ``bindings/lease_time.py``
+* how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
+* whether a grant came after a release: ``bindings/grant_order.py``
+* what a lost server may have granted: ``authority/losses.py``, in the ledger
+* how long a wait lasts: ``FailoverTimes.wait_ends_at``; ``authority/waits.py`` says which addresses
+* which leases and reservations are one device, for people: ``../control_protocol/devices.py``
+* whose renewal an edit would refuse: ``inspection/lost_leases.py``, which asks these rules before and after
+* when a lowered lease time stops counting: ``failover/lowered_terms.py``
+* whether a node renews and allocates: ``Authority.state``
+* which client may have an address: ``Eligibility.refusal``
+* which free address goes last: ``state/silences.py``
+* ACK, NAK or silence: ``clients/handlers/request.py``
+
 Recurring words (see also ``docs/reference/glossary.md``):
 
 * block: an aligned run of addresses. Its *owner* announces a *claim*, which keeps other nodes from taking the block

@@ -2,7 +2,7 @@
 
 The core (``core.Node``) does no input or output. It takes events, such as a datagram or a wake-up, and returns effects,
 such as packets to send and rows to store. This module feeds it the events, and performs the effects on the simulated
-network and disk. The invariants I10, I20 and I22 are listed in ``docs/development/simulator.md``.
+network and disk. The invariants I10, I20 and I22 are listed in ``checks/README.md``.
 
 Two times occur: the engine's *virtual time*, and the *node's clock*, which has an offset and a drift. The node's clock
 is the machine's boot time. It is the wall clock only in runs that disable the safeguard "monotonic-time".

@@ -1,6 +1,6 @@
 """The command-line options of ``ddhcp-sim``.
 
-The invariants I1 to I22 and the safeguards (safety mechanisms) are explained in ``docs/development/simulator.md``.
+``checks/README.md`` lists the invariants I1 to I22, and ``scenarios.py`` shows each safeguard (safety mechanism).
 """
 
 from __future__ import annotations

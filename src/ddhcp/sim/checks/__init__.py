@@ -1,4 +1,4 @@
 """Checkers for address uniqueness and for the invariants of meshes.
 
-``docs/development/simulator.md`` lists the invariants by their numbers.
+``README.md`` in this directory lists the invariants by their numbers.
 """

@@ -13,19 +13,20 @@ from statistics import fmean
 
 from ... import __version__
 from . import projection
-from .duplicates import CAUSES
+from .duplicates import NO_SPLIT, OWNED_BLOCK
 from .measurement import COMPARED, TITLES, Measurement, select, values
 
 MARK = "<!-- measured: mesh -->"
 END = "<!-- end -->"
-LISTED_SHARE = 0.02  # of a column's bytes, from which a message type gets its own row
+LISTED_SHARE = 0.05  # of a column's bytes, from which a message type gets its own row
 LEASE_AIM_BYTES = 1200
 _WIDTH = 120
 _Results = Sequence[Measurement]
 
+_AVOIDABLE = (OWNED_BLOCK, NO_SPLIT)  # the causes of duplicates that the nodes could have known
 _LIVED_IN = {  # the row title of each figure
     "duplicates": "addresses given to two devices",
-    **{cause: f"... {cause}" for cause in CAUSES},
+    **{cause: f"... {cause}" for cause in _AVOIDABLE},
     "duplicate seconds": "address-seconds with two devices",
     "renumbered": "renumbered devices",
     "long waits": "waits above 10 s",
@@ -69,8 +70,8 @@ _PAGE = """\
 
 [Simulated](simulator.md) meshes of ddhcp {version}, of classic nodes, and of half of each ("mixed"). Classic nodes are
 a model of the C daemon; the others run the daemon's core, without management messages or a key.
-`make evaluation` writes this page, and no figure depends on the machine. See also
-[real daemons](../explanation/performance.md#a-large-mesh).
+`make evaluation` writes this page, and no figure depends on the machine. `bench/RESULTS.md` has the counts of
+real daemons.
 
 Nodes are diskless, and have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), leases of 300 s and {clients}
 devices each. The pool is the power of two nearest to four times the devices and spare leases. Traffic is that between
@@ -87,7 +88,8 @@ seeds.
 * Four islands last 1, 5, 25 and 120 minutes. Devices also roam to and from them.
 
 A wait lasts from connecting, or from losing the address, until the ACK. A device that was off until its lease ended
-does not count as renumbered. Loss strikes multicasts and unicasts alike.
+does not count as renumbered. Loss strikes multicasts and unicasts alike. The duplicates without a row of their own arose
+across a split, in a block that was unused or that a reboot made look unused.
 
 {lived_in}
 
@@ -160,7 +162,7 @@ def _where_classic_wins(results: _Results) -> str:
     """Name every figure of the lived-in mesh whose mean is better with classic nodes, at any of the losses."""
     won = []
     for figure, title in _LIVED_IN.items():
-        if figure not in CAUSES and any(_is_classic_better(results, figure, loss) for loss in _losses(results)):
+        if figure not in _AVOIDABLE and any(_is_classic_better(results, figure, loss) for loss in _losses(results)):
             won.append(title.removesuffix(", s"))
     if not won:
         return ""
@@ -168,18 +170,16 @@ def _where_classic_wins(results: _Results) -> str:
 
 
 def _lease_cost(results: _Results) -> str:
-    """Say what a lease costs beside classic nodes and beside the aim, and where the bytes go."""
+    """Say what a lease costs beside classic nodes and beside the aim."""
     ours = _bytes_by_type(results, "lease")
     classic = values(select(results, "lease", kind="classic"), "bytes")
     if not ours or not classic:
         return ""
     total = sum(ours.values())
     verdict = "misses" if total > LEASE_AIM_BYTES else "meets"
-    directory = ours["LOOKUP"] + ours["LOCATE"] + ours["FOUND"]
     return (
         f"A new lease costs {total:,.0f} bytes (classic: {fmean(classic):,.0f}), which {verdict} the aim of "
-        f"{LEASE_AIM_BYTES:,}: {ours['SYNC']:,.0f} copy it to two nodes, {directory:,.0f} register the device for "
-        f"roaming, and {total - ours['SYNC'] - directory:,.0f} announce blocks and their use."
+        f"{LEASE_AIM_BYTES:,}."
     )
 
 
