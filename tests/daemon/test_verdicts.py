@@ -523,12 +523,32 @@ def test_a_mesh_node_without_its_server_link_says_that_its_devices_lose_their_le
     server = Host(mesh, 3)
     state = replace(server.daemon_state(), server_link_up=False)
     server.daemon_state = lambda: state
-    for seconds in (1, 200, 200):
+    for seconds, served in ((1, "some"), (200, "some"), (600, "none")):
         mesh.live(seconds)
         status = server.status()
-        assert status["devices"]["known"] == "some"
-        assert [(each["name"], each["remedies"]) for each in status["attention"]] == [("server-link-down", [])]
-    assert 3 not in mesh.held()
+        assert status["devices"]["known"] == served
+        assert (3 in mesh.held()) == (served == "some")
+        (entry,) = status["attention"]
+        assert (entry["name"], entry["remedies"]) == ("server-link-down", [])
+        assert entry["text"].endswith(FINDINGS["server-link-down"].remedy)
+    assert status["devices"]["new"] == "none"
+
+
+def test_a_server_on_a_dead_direct_cable_says_that_it_serves_after_its_partner_is_retired():
+    lan = VirtualLan()
+    known = lan.arrive(2)
+    lan.kill(1)
+    lan.feed(0, e.ServerLinkDown())
+    lan.run_for(30)
+    lan.retire(1, at=0)
+    lan.keep_renewing(known, 2 * 3600)
+    server = Host(lan, 0)
+    state = replace(server.daemon_state(), server_link_up=False)
+    server.daemon_state = lambda: state
+    devices = server.status()["devices"]
+    assert (devices["known"], devices["new"]) == ("all", "all")
+    assert 0 not in lan.renew(known)
+    assert lan.arrive(1)
 
 
 def test_an_island_of_one_doubts_roamed_devices_as_soon_as_it_misses_its_replica():

@@ -83,15 +83,17 @@ def daemon_findings(
     registry: RegistryView | None = None,
     is_peer_off: bool = False,
     *,
-    has_partners: bool = False,
+    can_announce: bool = False,
 ) -> list[Finding]:
     """Return the findings about the daemon, worst first.
 
     ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped, declared down
-    or retired, which explains a silent link.
+    or retired, which explains a silent link. ``can_announce``: the core counts the server link as up, as it always does
+    in a server that has had a partner.
     """
     found = [
-        *_links(daemon, has_partners=has_partners),
+        *_server_link(daemon, totals, can_announce=can_announce),
+        *_links(daemon),
         *_dhcp6(daemon.dhcp6),
         *_store(daemon),
         *_replaced_store(daemon, peers),
@@ -106,17 +108,27 @@ def daemon_findings(
     return sorted(found, key=lambda each: each.level != FAILING)
 
 
-def _links(daemon: DaemonState, *, has_partners: bool) -> Iterable[Finding]:
-    if not daemon.server_link_up:
-        why = daemon.server_link_error or "check `ip link` and its IPv6 address"
-        outlook = "" if has_partners else " Leases get shorter, and end with this server's claims."
-        yield finding(
-            "server-link-down",
-            f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
-            f"claimed and no lease replicated.{outlook}",
-            impact=None if has_partners else Impact.SOME_DEVICES,
-            causes=("client-link-down",) if daemon.server_interface in daemon.clients_missing else (),
-        )
+def _server_link(daemon: DaemonState, totals: Totals, *, can_announce: bool) -> Iterable[Finding]:
+    """Report a server link that is down. Unless it ``can_announce``, a server serves only while claims last."""
+    if daemon.server_link_up:
+        return
+    if can_announce:
+        impact, outlook = None, ""
+    elif totals.blocks[BlockState.OURS] or totals.blocks[BlockState.CLAIMED]:  # a replica renews in claimed blocks too
+        impact, outlook = Impact.SOME_DEVICES, " No block can be claimed. Leases get shorter, and end with the claims."
+    else:
+        impact, outlook = Impact.THIS_SERVER, " No block can be claimed, so this server leases nothing."
+    why = f": {daemon.server_link_error}" if daemon.server_link_error else ""
+    yield finding(
+        "server-link-down",
+        f"The server interface {daemon.server_interface} carries no packets{why}. Meanwhile no lease can be "
+        f"replicated.{outlook}",
+        impact=impact,
+        causes=("client-link-down",) if daemon.server_interface in daemon.clients_missing else (),
+    )
+
+
+def _links(daemon: DaemonState) -> Iterable[Finding]:
     if daemon.unheard_groups:
         groups = " and ".join(str(IPv6Address(group)) for group in daemon.unheard_groups)
         yield finding(

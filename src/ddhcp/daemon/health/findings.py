@@ -117,6 +117,7 @@ STATUS_FINDINGS: Final = (
         "Check the interface and its IPv6 link-local address.",
         Impact.FAILOVER,
         level=FAILING,
+        lacks_remedy=True,
     ),
     FindingType(
         "routed-port-closed",

@@ -105,7 +105,7 @@ class Health:
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
         found = daemon_findings(
             view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off,
-            has_partners=has_partners,
+            can_announce=inspect.can_announce,
         )  # fmt: skip
         usage = node.subnets.usage(now)
         found += rotation_findings(self._cluster.rotation)
