@@ -100,3 +100,8 @@ def compose(earlier: Mapping[str, str], served: Sequence[Served], values: Mappin
     text = document.write(policy)
     document.read(text, "the shared configuration")  # raises if the result is invalid
     return text
+
+
+def entries_of(policy: str) -> Mapping[str, str]:
+    """Return the entries of a policy that has been validated before."""
+    return document.read(policy, "the shared configuration", lambda values: True).values

@@ -1,0 +1,131 @@
+"""Complete ``ddhcp init`` or ``ddhcp join``: start the daemon, give it its policy, check it, and collect the result."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Network
+from typing import TYPE_CHECKING
+
+from ..control_protocol import commands
+from ..ctl.connection import CtlError
+from ..ctl.daemon_client import Object
+from ..daemon.health.findings import FAILING
+from ..daemon.health.subnet_redundancy import UNREADY
+from ..daemon.shared_config import document
+from ..settings import load, schema
+from ..settings.value_types import toml
+from . import first_policy, summary
+from .host import Link, own_addresses, read_link
+from .instance import READY_TIMEOUT_S
+from .partners import Partners
+from .run_state import RunState
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
+
+MAX_CHECKS = 4  # the final check is repeated while a new server is still being given its free addresses
+INTERFACES_TIMEOUT_S = 15.0  # the daemon looks for foreign DHCP servers for 5 s, and asks its partners for 5 s
+
+
+def is_ready(status: replies.Status) -> bool:
+    """Return whether the daemon has finished listening for other servers after its start, and can serve."""
+    return not status["learning"] and status["health"] != FAILING
+
+
+class Completion:
+    """The last steps, which are the same for a first and a repeated run."""
+
+    def __init__(self, state: RunState) -> None:
+        self._state = state
+        self._options = state.options
+        self._instance = state.instance
+        self._dialogue = state.dialogue
+        self._partners = Partners(state.instance, state.dialogue)
+
+    def start(self) -> replies.Status:
+        """Start the daemon unless it runs, and complete an unfinished set-up: apply its policy, or await one.
+
+        Returns the status once the server is ready or the time is up.
+        """
+        instance = self._instance
+        instance.start(has_unit=self._state.has_unit)
+        links = self._state.links or [read_link(load(instance.config)[schema.CLIENT_INTERFACES][0])]
+        if instance.unfinished.exists():
+            if policy := instance.unfinished.read_text():
+                instance.daemon.ask(commands.CONFIG_APPLY, toml=policy, source="ddhcp init")
+            else:
+                self._dialogue.say("Waiting for the shared configuration ...")
+                timeout_s = getattr(self._options, "timeout", READY_TIMEOUT_S)  # ``init`` has no --timeout
+                status = instance.wait(self._has_policy, timeout_s)
+                if not self._has_policy(status):
+                    self._dialogue.warn(
+                        "no server has answered. Check that the first one runs, that the token is its own, and that "
+                        "both firewalls let UDP ports 1234 to 1236 pass. This server keeps trying."
+                    )
+                    return status
+            for link in links:
+                self._add_own_network(link)
+            instance.unfinished.unlink()
+        return instance.wait(is_ready, READY_TIMEOUT_S)
+
+    def _has_policy(self, status: replies.Status) -> bool:
+        """Return whether the shared configuration names addresses, even if none in this server's network."""
+        if not summary.lacks_policy(status):
+            return True
+        shared = document.read(self._instance.daemon.ask(commands.CONFIG_SHOW)["toml"], "the shared configuration")
+        return first_policy.names_addresses(shared.values)
+
+    def _add_own_network(self, link: Link) -> None:
+        """Give the interface's network a subnet if the policy has none, so that the server answers relays there."""
+        daemon = self._instance.daemon
+        ranges = [x for x in self._options.range or () if x.first in link.network]
+        if not summary.lacks_subnet(daemon.ask(commands.STATUS), link):
+            if ranges and self._state.is_join:
+                self._dialogue.warn(f"--range was not applied: the shared configuration has {link.network} already.")
+            return
+        fields: dict[str, object] = {"network": str(link.network), "routers": [str(each) for each in link.routers]}
+        fields |= {"ranges": [str(each) for each in ranges]} if ranges else {"reservations-only": True}
+        subnet = "".join(f"{key} = {toml(value)}\n" for key, value in fields.items())
+        daemon.ask(commands.CONFIG_MERGE, toml=f"[[subnet]]\n{subnet}", source="ddhcp")
+        served = "" if ranges else " Only reserved and relayed clients are served there."
+        self._dialogue.say(f"Added the subnet {link.network} to the shared configuration.{served}")
+
+    def check_and_summarise(self, status: replies.Status) -> Object:
+        """Warn of what keeps the started server from working in full, run the final check, and collect the result."""
+        instance = self._instance
+        settings = load(instance.config)
+        link = read_link(settings[schema.CLIENT_INTERFACES][0])
+        if status["health"] != FAILING and settings[schema.AUTO_INTERFACES]:
+            status = instance.wait(self._has_found_interfaces, INTERFACES_TIMEOUT_S)
+        for text in summary.held_back(status):
+            self._dialogue.warn(text)
+        if status["health"] != FAILING and summary.lacks_policy(status):
+            self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
+        if summary.is_rotating(status):
+            self._state.offers_join = False
+            self._dialogue.warn("no server can join until the key is rotated; for the next step, run: ddhcp rotate-key")
+        result = summary.collect(instance, settings, link, status, has_unit=self._state.has_unit)
+        result["check"] = self._check() if result["serving"] else None
+        result["missing"] = self._partners.missing()
+        return result
+
+    def _check(self) -> replies.Check | None:
+        """Return the answer to ``ddhcpctl check``. Neither its findings nor its failure undo the set-up."""
+        self._dialogue.say("Checking the servers and what clients are told ...")
+        try:
+            for _ in range(MAX_CHECKS):
+                check = self._instance.daemon.ask(commands.CHECK)
+                servers = (server for subnet in check["subnets"] for server in subnet["redundancy"]["servers"])
+                if not any(server["state"] == UNREADY for server in servers):
+                    break
+        except CtlError as error:
+            self._dialogue.warn(f"the check did not run: {error}")
+            return None
+        return check
+
+    def _has_found_interfaces(self, status: replies.Status) -> bool:
+        """Return whether the daemon serves each subnet in which this machine has an address, or says why not."""
+        addresses = own_addresses()
+        subnets = self._instance.daemon.ask(commands.SUBNETS)["subnets"]
+        unserved = [IPv4Network(subnet["network"]) for subnet in subnets if not subnet["interfaces"]]
+        serves_all = not any(address in network for network in unserved for address in addresses)
+        return serves_all or bool(summary.held_back(status))

@@ -1,0 +1,22 @@
+"""The values that the steps of one ``ddhcp init`` or ``ddhcp join`` share."""
+
+from __future__ import annotations
+
+import argparse
+
+from .dialogue import Dialogue
+from .host import Link
+from .instance import Instance
+
+
+class RunState:
+    """The arguments of one run, and what its steps have found out so far."""
+
+    def __init__(self, options: argparse.Namespace, dialogue: Dialogue) -> None:
+        self.options = options
+        self.dialogue = dialogue
+        self.instance = Instance(options.instance)
+        self.is_join = options.command == "join"
+        self.links: list[Link] = []  # the client interfaces that this run sets up, with this machine's addresses
+        self.has_unit = False  # whether systemd runs the server; known once ``provide_unit`` has been called
+        self.offers_join = not self.is_join  # whether the summary shows the command for further servers
