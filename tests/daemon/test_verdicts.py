@@ -534,6 +534,21 @@ def test_a_mesh_node_without_its_server_link_says_that_its_devices_lose_their_le
     assert status["devices"]["new"] == "none"
 
 
+def test_a_mesh_node_that_stores_no_block_serves_nobody_once_its_server_link_is_down():
+    mesh = living_mesh(0, config=replace(MESH, replicas=0, spare_leases=0))
+    mesh.feed(3, e.ServerLinkDown())
+    mesh.split(3)
+    (device,) = mesh.arrive(3)
+    mesh.live(10)
+    server = Host(mesh, 3)
+    state = replace(server.daemon_state(), server_link_up=False)
+    server.daemon_state = lambda: state
+    status = server.status()
+    assert status["blocks"]["claimed"]
+    assert status["devices"]["known"] == status["devices"]["new"] == "none"
+    assert not device.address
+
+
 def test_a_server_on_a_dead_direct_cable_says_that_it_serves_after_its_partner_is_retired():
     lan = VirtualLan()
     known = lan.arrive(2)

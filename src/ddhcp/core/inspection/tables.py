@@ -113,6 +113,11 @@ class Inspection(Component):
         """Whether the server link lets this node claim blocks. For partners, it does so even without a carrier."""
         return self._context.link_up
 
+    def stores_claimed_block(self) -> bool:
+        """Return whether this node stores a block, of either family, whose claim by any node still runs."""
+        states = (self._table.state(replicas.index) for replicas in self._replica_sets.all())
+        return any(state is BlockState.OURS or state is BlockState.CLAIMED for state in states)
+
     def introduce(self, address: NodeIdentity, name: str) -> None:
         """Remember the name that a partner reports for a node which this node has never heard. Only for display."""
         remember(self._introduced, address, name, MAX_INTRODUCED)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv6Address
 
 from ...console.durations import duration
+from ...core import Node
 from ...core.pool import Pool
 from ...core.state.blocks import BlockState
 from ...core.views import NodeView, PeerView, RegistryView, Totals
@@ -82,17 +83,13 @@ def daemon_findings(
     others: Sequence[str] = (),
     registry: RegistryView | None = None,
     is_peer_off: bool = False,
-    *,
-    can_announce: bool = False,
 ) -> list[Finding]:
     """Return the findings about the daemon, worst first.
 
     ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped, declared down
-    or retired, which explains a silent link. ``can_announce``: the core counts the server link as up, as it always does
-    in a server that has had a partner.
+    or retired, which explains a silent link.
     """
     found = [
-        *_server_link(daemon, totals, can_announce=can_announce),
         *_links(daemon),
         *_dhcp6(daemon.dhcp6),
         *_store(daemon),
@@ -108,13 +105,13 @@ def daemon_findings(
     return sorted(found, key=lambda each: each.level != FAILING)
 
 
-def _server_link(daemon: DaemonState, totals: Totals, *, can_announce: bool) -> Iterable[Finding]:
-    """Report a server link that is down. Unless it ``can_announce``, a server serves only while claims last."""
+def server_link_findings(node: Node, daemon: DaemonState) -> Iterable[Finding]:
+    """Report a server link that is down, and what this server still serves."""
     if daemon.server_link_up:
         return
-    if can_announce:
+    if node.inspect.can_announce:  # a server that has had a partner serves on
         impact, outlook = None, ""
-    elif totals.blocks[BlockState.OURS] or totals.blocks[BlockState.CLAIMED]:  # a replica renews in claimed blocks too
+    elif node.inspect.stores_claimed_block():
         impact, outlook = Impact.SOME_DEVICES, " No block can be claimed. Leases get shorter, and end with the claims."
     else:
         impact, outlook = Impact.THIS_SERVER, " No block can be claimed, so this server leases nothing."

@@ -18,7 +18,7 @@ from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
 from .admission import admission
 from .config_status import config_findings, config_status, rotation_findings
-from .daemon_checks import daemon_findings
+from .daemon_checks import daemon_findings, server_link_findings
 from .device_service import device_service
 from .entries import entries
 from .failover_verdict import FailoverVerdict
@@ -103,10 +103,10 @@ class Health:
         redundancy = inspect.redundancy(now)
         has_partners = node.subnets.reach.has_partners
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
-        found = daemon_findings(
-            view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off,
-            can_announce=inspect.can_announce,
-        )  # fmt: skip
+        found = [
+            *server_link_findings(node, daemon),
+            *daemon_findings(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off),
+        ]
         usage = node.subnets.usage(now)
         found += rotation_findings(self._cluster.rotation)
         found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
