@@ -232,7 +232,7 @@ bench-setup: venv-dev build/kea.stamp compiled ## download and compile all that 
 bench: bench-setup ## benchmark ddhcp against other DHCP servers (as root, on an idle machine)
 	@$(BIN)/python -m bench $(BENCH_ARGS)
 
-performance: venv-dev ## write the results of the latest `make bench` into docs/explanation/performance.md and README.md
+performance: venv-dev ## write the results of the latest `make bench` into the performance page, bench/RESULTS.md and README.md
 	@$(BIN)/python -m bench.document
 
 KILLS ?= 1000

@@ -137,10 +137,10 @@ def _written_renewals(results: Results) -> str:
 
 def _bursts(results: Results) -> str:
     def row(each: Scenario) -> list[str]:
-        figures = (("burst", "slowest_ms"), ("burst", "retries"), ("ramp", "per_s"))
+        figures = (("burst", "slowest_ms"), ("ramp", "per_s"))
         return [each.title, *(" / ".join(_both(results, each, *path)) for path in figures)]
 
-    heads = ["ddhcp / Kea", "slowest of 200 at once, ms", "their retransmissions", "ramp-up: new clients /s"]
+    heads = ["ddhcp / Kea", "slowest of 200 at once, ms", "ramp-up: new clients /s"]
     return _table(heads, map(row, _FULL))
 
 

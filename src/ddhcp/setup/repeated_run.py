@@ -48,7 +48,7 @@ class RepeatedRun:
         self._partners = Partners(state.instance, state.dialogue)
 
     def init(self, *, is_just_restored: bool) -> None:
-        """Apply the flags of ``init``, or offer a new policy if all servers have lost theirs."""
+        """Apply the flags of ``init``, or offer a new policy if this server has none and no other sends one."""
         self._require_key()
         if not is_just_restored:
             self._say_set_up_already()

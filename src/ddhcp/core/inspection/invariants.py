@@ -1,8 +1,8 @@
 """What must be true of a node's tables between any two events.
 
-The check catches a bug near its cause, above all in the simulator. Each table checks its own indexes, and this module
-checks the tables against each other. A block's *replica set* is the nodes that store its leases, and the set's
-*founder* is the node that first claimed the block.
+The check catches a bug near its cause. The simulator and the tests call it throughout, and the daemon after an
+exception. Each table checks its own indexes, and this module checks the tables against each other. A block's *replica
+set* is the nodes that store its leases, and the set's *founder* is the node that first claimed the block.
 """
 
 from __future__ import annotations

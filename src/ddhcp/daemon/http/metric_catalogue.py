@@ -1,6 +1,6 @@
 """List the Prometheus metrics. Their help texts and the tables in docs/how-to/metrics.md are generated from this list.
 
-``metrics.py`` supplies the values. A meaning is Markdown, with links that start from that page.
+``metrics.py`` supplies the values. A meaning is Markdown, and its links are relative to docs/how-to/metrics.md.
 """
 
 from __future__ import annotations
@@ -101,8 +101,8 @@ FAILOVER: Final = (
     MetricType(
         "ddhcp_wait_seconds",
         (),
-        "seconds until the longest wait for unknown leases ends; `ddhcpctl end-wait` ends it now. This can give two "
-        "devices one address: see [Waits](../reference/failover.md#waits)",
+        "seconds until the longest wait for unknown leases ends; `ddhcpctl end-wait` ends it now. This can [give two "
+        "devices one address](../reference/failover.md#waits)",
     ),
     MetricType(
         "ddhcp_lease_cap_seconds",
@@ -186,9 +186,9 @@ LATENCY: Final = (
     MetricType(
         "ddhcp_daemon_events_total",
         ("event",),
-        "`exceptions` (bugs), with their `invariant_checks`, `rebuilds` and `muted_packets`. Drops: "
-        "`answers_withheld` (lease not stored), `answers_dropped` (too many waited for the disk), `crowded_out` "
-        "(receive queue full)",
+        "internal errors and dropped work. Errors: `exceptions` (bugs), with their `invariant_checks`, `rebuilds` and "
+        "`muted_packets`. Drops: `answers_withheld` (lease not stored), `answers_dropped` (too many waited for the "
+        "disk), `crowded_out` (receive queue full)",
         "counter",
     ),
     MetricType("ddhcp_http_requests_total", ("status",), "HTTP requests by status code", "counter"),

@@ -18,7 +18,7 @@ from .measurement import COMPARED, TITLES, Measurement, select, values
 
 MARK = "<!-- measured: mesh -->"
 END = "<!-- end -->"
-LISTED_SHARE = 0.05  # of a column's bytes, from which a message type gets its own row
+LISTED_SHARE = 0.03  # of a column's bytes, from which a message type gets its own row
 LEASE_AIM_BYTES = 1200
 _WIDTH = 120
 _Results = Sequence[Measurement]
@@ -88,8 +88,8 @@ seeds.
 * Four islands last 1, 5, 25 and 120 minutes. Devices also roam to and from them.
 
 A wait lasts from connecting, or from losing the address, until the ACK. A device that was off until its lease ended
-does not count as renumbered. Loss strikes multicasts and unicasts alike. The duplicates without a row of their own
-arose across a split, in a block that was unused or that a reboot made look unused.
+does not count as renumbered. Loss strikes multicasts and unicasts alike. The second and third row count the avoidable
+duplicates. The others arose across a split, in a block that was unused or that a reboot made look unused.
 
 {lived_in}
 
