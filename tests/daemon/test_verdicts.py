@@ -549,21 +549,50 @@ def test_a_mesh_node_that_stores_no_block_serves_nobody_once_its_server_link_is_
     assert not device.address
 
 
-def test_a_server_on_a_dead_direct_cable_says_that_it_serves_after_its_partner_is_retired():
+def status_without_cable(lan):
+    """Return the first server's status while its direct cable has no carrier, and its client link works."""
+    server = Host(lan, 0)
+    state = replace(server.daemon_state(), server_link_up=False, clients_missing=())
+    server.daemon_state = lambda: state
+    return server.status()
+
+
+def test_a_server_whose_dead_partner_takes_the_cable_down_is_ready_also_after_retiring_it():
     lan = VirtualLan()
     known = lan.arrive(2)
     lan.kill(1)
     lan.feed(0, e.ServerLinkDown())
     lan.run_for(30)
+    status = status_without_cable(lan)
+    assert status["health"] == "warning"
+    assert [each["name"] for each in status["attention"]] == ["peer-missing"]
     lan.retire(1, at=0)
     lan.keep_renewing(known, 2 * 3600)
-    server = Host(lan, 0)
-    state = replace(server.daemon_state(), server_link_up=False)
-    server.daemon_state = lambda: state
-    devices = server.status()["devices"]
-    assert (devices["known"], devices["new"]) == ("all", "all")
+    status = status_without_cable(lan)
+    assert (status["health"], status["devices"]["known"], status["devices"]["new"]) == ("warning", "all", "all")
     assert 0 not in lan.renew(known)
     assert lan.arrive(1)
+
+
+def test_a_pulled_cable_is_one_entry_that_asks_for_no_running_server_back():
+    lan = VirtualLan()
+    lan.arrive(2)
+    lan.partition(splits_lan=False)
+    for number in (0, 1):
+        lan.feed(number, e.ServerLinkDown())
+    lan.run_for(2 * lan.nodes[0].config.heartbeat_s)
+    status = status_without_cable(lan)
+    assert [each["name"] for each in status["attention"]] == ["server-link-down"]
+    texts = {each["name"]: each["text"] for each in status["problems"]}
+    assert texts["leases-unreplicated"].endswith("Repair the link to fe80::2.")
+
+
+def test_a_mesh_names_the_node_whose_conduct_decides_if_a_wait_may_end():
+    mesh = living_mesh(0, 1, 2, 3)
+    mesh.split(3)
+    mesh.live(360)
+    (entry,) = Host(mesh, 0).status()["attention"]
+    assert entry["text"].endswith("frees them now. That server is fe80::4.")
 
 
 def test_an_island_of_one_doubts_roamed_devices_as_soon_as_it_misses_its_replica():

@@ -22,6 +22,7 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import NAME_SERVER, ROUTER, TIMEOUT_S, Host, Switch
+from support.machine import run
 from support.setup_site import FIRST, SECOND, Client, clients, resolve, switch
 
 __all__ = ["switch"]  # fixtures
@@ -361,3 +362,25 @@ def test_a_later_run_adds_the_dashboard_under_the_servers_name(switch: Switch) -
     request = urllib.request.Request(f"http://{FIRST}:8067/api/v1/token", headers=headers)
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
         assert json.load(response)["may_change"]
+
+
+def test_the_survivor_of_a_pair_on_a_direct_cable_prints_how_to_add_a_replacement(switch: Switch) -> None:
+    first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
+    run(
+        "ip", "link", "add", "sync0", "netns", str(first.pid), "type", "veth", "peer", "sync0", "netns", str(second.pid)
+    )
+    for host in (first, second):
+        host.run("echo 0 >/proc/sys/net/ipv6/conf/sync0/accept_dad; ip link set sync0 up")
+    second.run(first.json("ddhcp init -c eth0 -i sync0")["join_command"] + " -i sync0")
+    known = clients(2)
+    assert switch.lease(known)
+    wait_for_replica(first)
+
+    second.run("ip link set sync0 down; ip link set eth0 down")
+    wait_until(lambda: "retired" in first.run("ddhcpctl retire cellar || true").stdout, TIMEOUT_S, "the verdict", 0.5)
+    printed = first.run("ddhcp init").stdout
+    assert "Serving 192.168.1.0/24" in printed
+    assert "Add -i with that server's interface on the link to sync0." in printed
+    with urllib.request.urlopen(f"http://{FIRST}:8067/readyz", timeout=TIMEOUT_S) as answer:
+        assert answer.status == 200
+    assert switch.lease([*known, *clients(1, first=2)])

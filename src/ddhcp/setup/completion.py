@@ -59,7 +59,8 @@ class Completion:
                 if not self._has_policy(status):
                     self._dialogue.warn(
                         "no server has answered. Check that the first one runs, that the token is its own, and that "
-                        "both firewalls let UDP ports 1234 to 1236 pass. This server keeps trying."
+                        "both firewalls let UDP ports 1234 to 1236 pass. If the servers have a direct cable, name its "
+                        "interface with -i. This server keeps trying."
                     )
                     return status
             for link in links:

@@ -66,6 +66,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         "serving": status["health"] != FAILING,
         "problems": [finding["text"] for finding in status["problems"] if finding["level"] == FAILING],
         "interface": link.interface.name,
+        "server_interface": settings[schema.SERVER_INTERFACE],
         "network": str(link.network),
         "ranges": own_subnet["ranges"] if own_subnet else [],
         "routers": own_subnet["routers"] if own_subnet else [],
@@ -176,4 +177,6 @@ def text(result: Object, *, with_join_command: bool) -> str:
     if with_join_command:
         lines += ["", "Run this on each further server. It contains the key, so keep it secret:", ""]
         lines.append(f"  {result['join_command']}")
+        if result["server_interface"] != result["interface"]:
+            lines += ["", f"Add -i with that server's interface on the link to {result['server_interface']}."]
     return "\n".join(lines)

@@ -194,17 +194,25 @@ class WaitInspection(Component):
         """Describe a wait, with the partners that may have the same wait, and the lost stores that may have leases."""
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
         rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
-        lost = [self._name_of(row) for row in rows]
+        lost = [self._name_of(row) for row in rows] or self._names_of_down_members()
         return WaitView(
             wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), tuple(sorted(lost))
         )
+
+    def _names_of_down_members(self) -> list[str]:
+        """Name the lost servers that no ledger lists, as in a mesh."""
+        down = {node for each in self._replica_sets.all() for node in each.members if not each.has_live(node)}
+        return [self._name_of_node(node) for node in down if node != NOBODY]
+
+    def _name_of_node(self, node: NodeIdentity) -> str:
+        peer = self._peers.get(node)
+        return ("" if peer is None else peer.name) or address_text(node)
 
     def _name_of(self, row: Row) -> str:
         """Name a lost store, so that a server's former stores count beside its present one."""
         if row.node == SELF:
             return ""
-        peer = self._peers.get(row.node)
-        name = row.name or ("" if peer is None else peer.name) or address_text(row.node)
+        name = row.name or self._name_of_node(row.node)
         return f"{name}'s former store" if row.is_replaced else name
 
     def _is_subject_to_waits(self, address: Address, lease: Lease | None, now: float) -> bool:

@@ -109,8 +109,11 @@ def server_link_findings(node: Node, daemon: DaemonState) -> Iterable[Finding]:
     """Report a server link that is down, and what this server still serves."""
     if daemon.server_link_up:
         return
-    if node.inspect.can_announce:  # a server that has had a partner serves on
+    serves_on = node.inspect.can_announce  # true in a server that has had a partner
+    causes = ["client-link-down"] if daemon.server_interface in daemon.clients_missing else []
+    if serves_on:
         impact, outlook = None, ""
+        causes.append("peer-missing")  # a dead partner takes down the carrier of a direct cable
     elif node.inspect.stores_claimed_block():
         impact, outlook = Impact.SOME_DEVICES, " No block can be claimed. Leases get shorter, and end with the claims."
     else:
@@ -120,8 +123,9 @@ def server_link_findings(node: Node, daemon: DaemonState) -> Iterable[Finding]:
         "server-link-down",
         f"The server interface {daemon.server_interface} carries no packets{why}. Meanwhile no lease can be "
         f"replicated.{outlook}",
+        is_failing=not serves_on,
         impact=impact,
-        causes=("client-link-down",) if daemon.server_interface in daemon.clients_missing else (),
+        causes=tuple(causes),
     )
 
 

@@ -67,6 +67,7 @@ STATUS_FINDINGS: Final = (
         "A partner runs on the client network, but does not replicate leases.",
         "Check the cable, key and firewall of the server link.",
         Impact.FAILOVER,
+        follows=("server-link-down",),
     ),
     FindingType(
         "leases-unreplicated",
@@ -116,7 +117,7 @@ STATUS_FINDINGS: Final = (
         "The server interface is down or unusable.",
         "Check the interface and its IPv6 link-local address.",
         Impact.FAILOVER,
-        level=FAILING,
+        failing_if="this server has had no partner",
         lacks_remedy=True,
     ),
     FindingType(

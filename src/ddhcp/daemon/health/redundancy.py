@@ -184,7 +184,12 @@ def redundancy_findings(view: RedundancyView, takeover: Takeover, foreign_blocks
 def _unreplicated(view: RedundancyView) -> Finding:
     missing = [peer for peer in view.peers if peer.state != "up"]
     otherwise = "retire what will stay off" if _has_partner_in_sync(view) else "add a server"
-    remedy = f"Bring back {labels(missing)}, or {otherwise}." if missing else "See `ddhcpctl peers`."
+    if not missing:
+        remedy = "See `ddhcpctl peers`."
+    elif all(peer.is_running for peer in missing):
+        remedy = f"Repair the link to {labels(missing)}."
+    else:
+        remedy = f"Bring back {labels(missing)}, or {otherwise}."
     has_copies = len(missing) < len(view.peers)
     where = "on fewer servers than intended" if has_copies else "on this server only"
     return finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")

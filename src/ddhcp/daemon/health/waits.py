@@ -87,7 +87,7 @@ def _when_safe_to_end(wait: WaitView) -> str:
     where = " on every running server" if wait.others else ""
     text = f"If {condition}, `{END_WAIT}`{where} frees them now."
     if not are_several_lost:
-        return text
+        return f"{text} That server is {lost_stores[0]}." if lost_stores and not is_own_store_lost else text
     names = list(dict.fromkeys(name or "this server" for name in lost_stores))
     return f"{text} Leases may be missing from these stores: {listed(names)}."
 
@@ -216,7 +216,7 @@ def verdict_text(view: RedundancyView) -> str | None:
     own_waits = _withholding(view, ALL_FREE), _withholding(view, OWN_FREE)
     texts = [describe_waits(waits) for waits in own_waits if waits]
     if texts:
-        texts.append("Addresses that this server takes over there are withheld at least as long.")
+        texts.append("The takeover in those subnets cannot end sooner.")
     return " ".join(filter(None, [*texts, takeover_text(view)])) or None
 
 
