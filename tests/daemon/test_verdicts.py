@@ -587,6 +587,35 @@ def test_a_pulled_cable_is_one_entry_that_asks_for_no_running_server_back():
     assert texts["leases-unreplicated"].endswith("Repair the link to fe80::2.")
 
 
+def test_partners_that_are_cut_off_and_full_report_the_new_devices_that_both_leave_unanswered():
+    lan = VirtualLan()
+    lan.arrive(100)
+    lan.partition(splits_lan=False)
+    lan.run_for(2 * lan.nodes[0].config.heartbeat_s)
+    lan.arrive(200)
+    assert Host(lan, 0).status()["devices"]["new"] != "all"
+    for _ in range(5):
+        assert not lan.boot(1000)
+        lan.run_for(4)
+    for number in (0, 1):
+        server = Host(lan, number)
+        assert server.status()["devices"]["new"] in ("some", "none")
+        assert 'ddhcp_devices_unserved{devices="new"} 1.0' in server.metrics()
+
+
+def test_a_full_pool_names_the_missing_partner_whose_expired_leases_are_not_reused():
+    lan = VirtualLan()
+    lan.arrive(1000)
+    lan.partition(splits_lan=False)
+    lan.run_for(2 * lan.nodes[0].config.lease_time_s)
+    assert not lan.arrive(1)
+    texts = {each["name"]: each["text"] for each in Host(lan, 0).status()["problems"]}
+    assert "Expired leases that are shared with fe80::2 are reused only after" in texts["pool-full"]
+    lan.partition(False)
+    lan.run_for(2 * lan.nodes[0].config.heartbeat_s)
+    assert lan.arrive(1)
+
+
 def test_a_mesh_names_the_node_whose_conduct_decides_if_a_wait_may_end():
     mesh = living_mesh(0, 1, 2, 3)
     mesh.split(3)

@@ -70,12 +70,16 @@ def device_service(
     else:
         known, about_known = ALL, "Known devices keep their addresses."
     sentences = [about_known]
+    has_unanswered = any(each.name == "clients-unanswered" and each.impact is Impact.NEW_DEVICES for each in found)
     if waits:
         new, about_new = _during_waits(waits, subnets, running, rivals)
         sentences.append(about_new)
+        if new == UNKNOWN and has_unanswered:  # so the server on which they depend does not serve them either
+            new = SOME
+            sentences.append("Some have got none.")
     elif has_gaps:
         new = SOME
-    elif any(each.name == "clients-unanswered" and each.impact is Impact.NEW_DEVICES for each in found):
+    elif has_unanswered:
         new = SOME  # the servers expect to have addresses, but clients have really gone without a reply
         sentences.append("Some new ones have got none.")
     elif known != ALL:

@@ -15,6 +15,7 @@ from ...core.views import RedundancyView
 from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
 from .occurrences import MAX_NAMED, Finding, counted, finding, listed
+from .redundancy import takeover_needs
 from .waits import ended_wait_text
 
 if TYPE_CHECKING:
@@ -74,7 +75,14 @@ def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
 def shortage_remedy(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
     """Say what would free addresses in these full or nearly full pools."""
     subnets = {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
-    return ended_wait_text(redundancy, subnets) or "Enlarge the range or shorten the leases"
+    if text := ended_wait_text(redundancy, subnets):
+        return text
+    if missing := takeover_needs(redundancy):
+        return (
+            f"Expired leases that are shared with {listed(missing)} are reused only after contact or a takeover. If "
+            "that is not enough, enlarge the range or shorten the leases"
+        )
+    return "Enlarge the range or shorten the leases"
 
 
 def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Finding]:
