@@ -235,7 +235,7 @@ def test_retire_and_peer_down_name_a_longer_wait_that_already_runs(lived_in: Liv
     survivor.json("end-wait")
     assert lived_in.residents.boot(newcomer(1))
     for answer in answers:
-        assert re.search(f"another 7d 04h in {HOME}0/24.*`ddhcpctl end-wait`.*takes over.*another 10m", answer)
+        assert re.search(f"another 7d 04h in {HOME}0/24.*`ddhcpctl end-wait`.*cannot end sooner.*another 10m", answer)
 
 
 @pytest.mark.slow
