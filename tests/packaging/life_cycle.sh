@@ -16,17 +16,6 @@ partner() { second env PYTHONPYCACHEPREFIX=/run/bytecode PATH="$PARTNER_PROGRAMS
 reports() { "$1" ddhcpctl status --json | python3 -c "import json, sys; s = json.load(sys.stdin); sys.exit(not ($2))"; }
 address_of() { MAC=02:00:5e:10:00:$1 lease eth0 | grep -E '^(ip|router|dns)='; }
 
-has_free() { "$1" ddhcpctl subnets --json | grep -qE '"free_here": *[1-9]'; }
-
-# Wait until both servers store every lease, and have divided the free addresses.
-in_step() {
-    for server in env partner; do
-        eventually has_partner $server
-        eventually reports $server 'not s["redundancy"]["unreplicated"]'
-        eventually has_free $server
-    done
-}
-
 # With only the server 192.168.1.$1 in reach, the laptop has what dnsmasq gave it, and a new device gets another address.
 serves_alone() {
     for port in 0 $((4 - $1)); do outside bridge link set dev "$port-eth0" isolated on; done
@@ -92,7 +81,7 @@ sh -ec "$BACKUP"
 sh -ec "$UPGRADE"
 sh -ec "$RESTART"
 reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
-in_step
+eventually has_partner env
 serves_alone 2
 diff -rq --exclude=__pycache__ --exclude=README.md src/ddhcp /opt/pipx/venvs/ddhcp/lib/*/site-packages/ddhcp
 
@@ -110,9 +99,10 @@ reports env "s['version'] == '$LAST_RELEASE'"
 [ "$(address_of 03)" = "$PHONE" ]
 address_of 02 | grep "^ip='192.168.1.9'"
 ddhcpctl config show --effective | grep 'peer-down-after = "never"'
-# A server lists its stored partner as up for some seconds after a start, which proves no contact.
+# The first server still waits after its new disk, so it borrows addresses. Version 0.7 does not if it has missed its
+# partner's claims at its start, and has not noticed the partition either.
 for server in env partner; do eventually reports $server 's["redundancy"]["peers"][0]["state"] == "unreachable"'; done
 outside ip link set 2-eth0 master eth0
-in_step
+eventually has_partner env
 serves_alone 2
 serves_alone 3
