@@ -99,10 +99,10 @@ reports env "s['version'] == '$LAST_RELEASE'"
 [ "$(address_of 03)" = "$PHONE" ]
 address_of 02 | grep "^ip='192.168.1.9'"
 ddhcpctl config show --effective | grep 'peer-down-after = "never"'
-# The first server still waits after its new disk, so it borrows addresses. Version 0.7 does not if it has missed its
-# partner's claims at its start, and has not noticed the partition either.
-for server in env partner; do eventually reports $server 's["redundancy"]["peers"][0]["state"] == "unreachable"'; done
 outside ip link set 2-eth0 master eth0
+# This server still waits after its new disk, so it borrows addresses. Version 0.7 asks no partner whose claims it has
+# missed at its start.
+sh -ec "$RESTART"
 eventually has_partner env
 serves_alone 2
 serves_alone 3

@@ -703,3 +703,20 @@ def test_a_reserved_host_that_asks_while_both_servers_start_gets_its_address():
         lan.client_sends(number, message(c.DISCOVER, 900))
     lan.run_for(20)
     assert {answer.message.yiaddr for answer in lan.answers} == {address}
+
+
+@pytest.mark.parametrize("cut_off_s", [4, 14], ids=["unnoticed", "noticed"])
+def test_a_server_borrows_from_a_partner_whose_claims_it_has_missed_at_its_start(cut_off_s: int) -> None:
+    lan = VirtualLan(heartbeat_s=5.0)
+    lan.arrive(4)
+    lan.kill(0)
+    lan.restart_with_new_disk(0)  # so that a wait withholds its own addresses
+    lan.run_for(20)
+    lan.partition()
+    lan.stop(0)
+    lan.restart(0)
+    lan.run_for(cut_off_s)
+    lan.partition(False)
+    lan.run_for(15)
+    assert lan.nodes[0].inspect.totals().leases_free == 0
+    assert lan.arrive(1, at=0)

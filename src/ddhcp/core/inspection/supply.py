@@ -17,10 +17,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
-from ..compat.capabilities import lends_addresses
+from ..roaming.address_borrowing import is_lender
 from ..state.component import Component
 from ..state.lease import SELF
-from ..state.peers import Peers
 from ..wiring import Components
 from .forecast import ForecastInspection
 from .room import Room, RoomInspection
@@ -91,9 +90,7 @@ class SupplyInspection(Component):
             return False
         for owner in self._table.claims_of:
             peer = self._peers.get(owner)
-            if peer is None or peer.partner_address or peer.is_unreachable or Peers.is_missing(peer, now):
-                continue
-            if lends_addresses(peer) and peer.serves(address):
+            if peer is not None and not peer.partner_address and is_lender(peer, now) and peer.serves(address):
                 return True
         return False
 

@@ -44,6 +44,11 @@ class _Loan:
     lenders: list[NodeIdentity]
 
 
+def is_lender(peer: Peer, now: float) -> bool:
+    """Return whether a peer runs and lends addresses. This node need not have heard its claims since the start."""
+    return lends_addresses(peer) and not peer.is_unreachable and Peers.is_alive(peer, now)
+
+
 class AddressBorrowing(Component):
     """Borrows and lends free addresses between nodes. A borrowed one is reported as ``ClientLocated``."""
 
@@ -79,10 +84,7 @@ class AddressBorrowing(Component):
 
     def _may_lend(self, address: NodeIdentity, now: float) -> bool:
         peer = self._peers.get(address)
-        is_alive = (
-            peer is not None and lends_addresses(peer) and not (peer.is_unreachable or Peers.is_missing(peer, now))
-        )
-        return is_alive and address not in self._exhausted_until
+        return peer is not None and is_lender(peer, now) and address not in self._exhausted_until
 
     def locate(self, request: ClientRequest, scope: ScopeNumber, *, wants_any: bool = False) -> Locate:
         """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
