@@ -41,7 +41,6 @@ from .dialogue import Dialogue
 from .first_run import FirstRun
 from .instance import READY_TIMEOUT_S, Instance
 from .interruptions import interruptible
-from .partners import Partners
 from .repeated_run import RepeatedRun
 from .restore import Export, find_backup, find_export, mark_leases_lost, restore_backup
 from .rotation import Rotation
@@ -100,7 +99,6 @@ class _Setup:
         self._options = state.options
         self._instance = state.instance
         self._dialogue = state.dialogue
-        self._partners = Partners(state.instance, state.dialogue)
         self._first_run = FirstRun(state)
         self._repeated_run = RepeatedRun(state)
         self._completion = Completion(state)
@@ -145,7 +143,7 @@ class _Setup:
         status = self._completion.start()
         if self._instance.unfinished.exists():  # no server has sent the policy, so there is none to copy from
             return status
-        self._partners.copy_local_settings(self._options.server, has_unit=self._state.has_unit)
+        self._state.partners.copy_local_settings(self._options.server, has_unit=self._state.has_unit)
         # Copying may have restarted the daemon. One that was not ready before has had its time already.
         return self._instance.wait(is_ready, READY_TIMEOUT_S) if is_ready(status) else status
 

@@ -16,7 +16,6 @@ from ..settings.value_types import toml
 from . import first_policy, summary
 from .host import Link, own_addresses, read_link
 from .instance import READY_TIMEOUT_S
-from .partners import Partners
 from .run_state import RunState
 
 if TYPE_CHECKING:
@@ -39,7 +38,6 @@ class Completion:
         self._options = state.options
         self._instance = state.instance
         self._dialogue = state.dialogue
-        self._partners = Partners(state.instance, state.dialogue)
 
     def start(self) -> replies.Status:
         """Start the daemon unless it runs, and complete an unfinished set-up: apply its policy, or await one.
@@ -106,7 +104,7 @@ class Completion:
             self._dialogue.warn("no server can join until the key is rotated; for the next step, run: ddhcp rotate-key")
         result = summary.collect(instance, settings, link, status, has_unit=self._state.has_unit)
         result["check"] = self._check() if result["serving"] else None
-        result["missing"] = self._partners.missing()
+        result["missing"] = self._state.partners.missing()
         return result
 
     def _check(self) -> replies.Check | None:

@@ -17,7 +17,6 @@ from .client_links import choose_links
 from .first_run import write_token
 from .host import read_link
 from .instance import provide_unit, write_file
-from .partners import Partners
 from .policy_questions import choose_policy
 from .predecessor import Predecessor
 from .restore import Export
@@ -45,7 +44,6 @@ class RepeatedRun:
         self._options = state.options
         self._instance = state.instance
         self._dialogue = state.dialogue
-        self._partners = Partners(state.instance, state.dialogue)
 
     def init(self, *, is_just_restored: bool) -> None:
         """Apply the flags of ``init``, or offer a new policy if this server has none and no other sends one."""
@@ -60,7 +58,7 @@ class RepeatedRun:
         self._offer_dashboard()
         if not is_just_restored:
             self._report_unapplied()
-        self._partners.share_failover()
+        self._state.partners.share_failover()
 
     def join(self, secret: bytes) -> None:
         """Apply the flags of ``join``. ``secret``: the key in the join token, which must be this server's."""
@@ -80,7 +78,7 @@ class RepeatedRun:
         self._apply_shared_flags()
         self._offer_dashboard()
         self._report_unapplied()
-        self._partners.share_failover()
+        self._state.partners.share_failover()
 
     def _require_key(self, secret: bytes | None = None) -> None:
         """Raise :class:`StartError` unless the server has a key, and any ``secret`` from a join token is that key."""

@@ -7,6 +7,7 @@ import argparse
 from .dialogue import Dialogue
 from .host import Link
 from .instance import Instance
+from .partners import Partners
 
 
 class RunState:
@@ -16,6 +17,7 @@ class RunState:
         self.options = options
         self.dialogue = dialogue
         self.instance = Instance(options.instance)
+        self.partners = Partners(self.instance, dialogue)
         self.is_join = options.command == "join"
         self.links: list[Link] = []  # the client interfaces that this run sets up, with this machine's addresses
         self.has_unit = False  # whether systemd runs the server; known once ``provide_unit`` has been called
