@@ -28,6 +28,7 @@
 #define LOWERED_AFTER_RECORDS 10   /* a lowered term stops counting only when the witness has stored its leases */
 #define LOWERED_AFTER_RENEWAL 11   /* a binding keeps its term until the client has renewed the shorter lease */
 #define LOWERED_NEEDS_COPY 12      /* an heir without the records waits for the last lease under the lowered term */
+#define LOWERED_AT_ALL_MEMBERS 13  /* a third member that has copied the records must have stored those leases too */
 /* An assumption, which can be left out in the same way. */
 #define JOIN_IS_NOT_MISSED 9       /* a server that reaches the witness after the join reaches the newcomer too */
 #if defined(WITHOUT) && !WITHOUT
@@ -174,7 +175,8 @@ end:
 #else
 
 /* The lease time is lowered once. The ACK of a shorter lease may be lost, after which the client sleeps on its long
- * lease. The server is lost, and the witness may lose its store too; its heir then has only the ledger. */
+ * lease. The server is lost, and the witness may lose its store too. Its heir is then a third member, which has copied
+ * the witness's records at any moment before, or else has only the ledger. */
 
 #define SHORT 2
 #define LONG 6
@@ -187,7 +189,10 @@ byte record_for[2], term[2];  /* the binding at each of the two */
 byte last_lease_for;          /* under the lowered term, by the server's records */
 bit is_told;                  /* the witness has stored the lowering */
 byte holder_remaining;
+bit has_third, third_lacks_record;
+byte third_record_for, third_term;
 
+#define is_acknowledged (NEEDS(LOWERED_AFTER_RECORDS, is_sent) && NEEDS(LOWERED_AT_ALL_MEMBERS, !third_lacks_record))
 #define is_record_over (!record_for[WITNESS] && (lost_for >= term[WITNESS] || !last_lease_for))
 #define are_stored_leases_over (has_copy -> is_record_over : NEEDS(LOWERED_NEEDS_COPY, !last_lease_for))
 #define is_hold_over (lost_for >= (is_told -> SHORT : LONG) && (is_settled || !last_lease_for) && are_stored_leases_over)
@@ -196,8 +201,14 @@ inline grant(by, is_ack_lost) {
     term[by] = (is_settled && NEEDS(LOWERED_AFTER_RENEWAL, record_for[by] <= lease) -> lease : larger(term[by], lease));
     record_for[by] = lease;
     is_sent = is_sent && by == WITNESS;
+    third_lacks_record = third_lacks_record || (has_third && by == SERVER);
     is_asleep = is_ack_lost;
     holder_remaining = (is_ack_lost -> holder_remaining : lease)
+}
+
+inline store(copy_for, copy_term) {
+    copy_for = (is_settled && term[SERVER] < copy_term -> SHORT : larger(record_for[SERVER], copy_for));
+    copy_term = (is_settled -> term[SERVER] : larger(term[SERVER], copy_term))
 }
 
 active proctype pair() {
@@ -214,19 +225,35 @@ end:
     :: d_step { runs && lease == SHORT -> printf("the witness stores the terms\n"); is_told = 1 }
     :: d_step { runs && !is_sent ->
         printf("the witness stores the record\n");
-        record_for[WITNESS] = (is_settled && term[SERVER] < term[WITNESS] -> SHORT : larger(record_for[0], record_for[1]));
-        term[WITNESS] = (is_settled -> term[SERVER] : larger(term[SERVER], term[WITNESS]));
+        store(record_for[WITNESS], term[WITNESS]);
         is_sent = 1 }
-    :: d_step { runs && is_told && NEEDS(LOWERED_AFTER_RECORDS, is_sent) ->
+    :: d_step { has_copy && !has_third ->
+        printf("a third member copies the witness's record\n");
+        has_third = 1;
+        third_record_for = record_for[WITNESS];
+        third_term = term[WITNESS];
+        third_lacks_record = !is_sent }
+    :: d_step { runs && third_lacks_record ->
+        printf("the third member stores the server's record\n");
+        store(third_record_for, third_term);
+        third_lacks_record = 0 }
+    :: d_step { runs && is_told && is_acknowledged ->
         printf("the server tells that the lowered term is settled\n");
         is_settled = 1 }
     :: d_step { runs -> printf("the server fails\n"); runs = 0 }
-    :: d_step { !runs && has_copy -> printf("the witness loses its store\n"); has_copy = 0; lost_for = 0 }
+    :: d_step { !runs && has_copy ->
+        printf("the witness loses its store, and its heir takes its place\n");
+        has_copy = has_third;
+        record_for[WITNESS] = third_record_for;
+        term[WITNESS] = third_term;
+        has_third = 0;
+        lost_for = 0 }
     :: d_step {
         printf("tick\n");
         lost_for = lost_for + (!runs && lost_for < LONG);
         record_for[SERVER] = less(record_for[SERVER]);
         record_for[WITNESS] = less(record_for[WITNESS]);
+        third_record_for = less(third_record_for);
         last_lease_for = less(last_lease_for);
         holder_remaining = less(holder_remaining) }
     :: d_step { !runs && is_hold_over ->

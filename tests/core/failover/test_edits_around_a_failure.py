@@ -31,6 +31,8 @@ EARLY_CONSENT = 12168  # the seed in which a new disk consents to a claim before
 LONG_WAITS = (50006, 50037, 50435)  # a loss dated too late; the terms of the new store; a term that was never agreed
 UNSTORED_RENEWAL = 80420  # the seed in which a wait ends with a renewal that a crash may have hidden
 NEWCOMERS_TIMER = 90863  # the seed in which a server's timer declares down a server that it has never met
+COPIED_LEASES = (110913, 120052)  # two servers are lost, but the third has copied their leases under a lowered term
+FIXED_SEEDS = (EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL, NEWCOMERS_TIMER, *COPIED_LEASES)
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
@@ -218,9 +220,7 @@ class History:
         lan.run_for(30)
 
 
-@pytest.mark.parametrize(
-    "seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL, NEWCOMERS_TIMER})
-)
+@pytest.mark.parametrize("seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), *FIXED_SEEDS}))
 def test_no_address_is_leased_twice_and_no_wait_is_too_long(seed):
     history = History(seed)
     lan, rng = history.lan, history.rng

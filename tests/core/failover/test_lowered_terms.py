@@ -112,6 +112,39 @@ def test_a_long_lease_whose_copies_are_all_lost_is_waited_for():
     assert len(lan.arrive(SIZE)) == SIZE
 
 
+def lose_two_of_three(lan):
+    lan.stopped.add(0)
+    lan.kill(1)
+    lan.retire(0, at=2)
+    lan.retire(1, at=2)
+
+
+def lose_two_disks_of_three(lan):
+    lan.restart_with_new_disk(0)
+    lan.restart_with_new_disk(1)
+
+
+def lose_survivor_after_a_join(lan):
+    lan.kill(0)
+    lan.join()
+    lan.kill(1)
+    lan.declare_down(1, at=2)
+    lan.declare_down(0, at=2)
+
+
+@pytest.mark.parametrize(
+    ("servers", "fail"), [(3, lose_two_of_three), (3, lose_two_disks_of_three), (2, lose_survivor_after_a_join)]
+)
+def test_long_leases_of_which_one_copy_outlives_two_losses_withhold_only_their_own_addresses(servers, fail):
+    lan = pair(WEEK_S, servers=servers)
+    lan.arrive(3)  # these sleep
+    set_lease_time(lan, SHORT_S)
+    lan.arrive(SIZE)  # so that all blocks are claimed
+    fail(lan)
+    lan.run_for(1.2 * SHORT_S)
+    assert len(lan.arrive(SIZE)) == SIZE - 3
+
+
 def test_a_store_of_version_07_forgets_an_undone_lease_time():
     lan = pair()
     lan.arrive(10)

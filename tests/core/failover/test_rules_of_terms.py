@@ -6,10 +6,12 @@ import pytest
 
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet, Subnet6
-from ddhcp.core.records import StoredLease
+from ddhcp.core.records import StoredLease, StoredMember
 from ddhcp.core.state.failover_times import margin_s
+from ddhcp.core.state.lease import SELF
 from ddhcp.core.state.ledger import NOTHING_MISSING, Loss
-from ddhcp.core.state.terms import DEFAULT, LEAD, LONGEST, Terms, key_of, lowest
+from ddhcp.core.state.replica_sets import ACTIVE, JOINING
+from ddhcp.core.state.terms import DEFAULT, LEAD, LONGEST, STORED, Terms, key_of, lowest
 from support.ledgers import (
     ADDRESS,
     BLOCK,
@@ -29,6 +31,7 @@ from support.ledgers import (
     lost_store,
     partner,
     partner_row,
+    replica_set,
     tables,
 )
 
@@ -114,6 +117,27 @@ def test_the_margin_follows_the_last_grant_or_else_the_term():
 def test_the_length_of_a_hold(loss, lease, ends_at):
     node = tables()
     assert node.times.wait_ends_at(partner_row(node, A), loss, BLOCK, lease) == ends_at
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "fields", "is_known"),
+    [
+        (ACTIVE, JOINING, {}, True),
+        (ACTIVE, JOINING, {"epoch": 0}, False),
+        (ACTIVE, JOINING, {"unknown_leases_until": NOW + 1}, False),
+        (JOINING, ACTIVE, {}, True),
+        (JOINING, ACTIVE, {"uncompared": [B]}, False),
+        (JOINING, JOINING, {}, False),
+    ],
+)
+def test_a_settled_term_counts_only_in_a_block_without_a_full_copy(own, other, fields, is_known):
+    node = tables()
+    row = partner_row(node, A)
+    row.terms.former = {STORED: (9000, NOW + 8000)}
+    filled(replica_set(node, StoredMember(SELF, 0, own), StoredMember(B, 1, other)), **fields)
+    loss = Loss(NOW, lacks_copy=True)
+    assert node.times.wait_ends_at(row, loss, BLOCK) == (end(NOW, LONGEST_S) if is_known else NOW + 8000)
+    assert node.times.wait_ends_at(row, loss, BLOCK + 1) == NOW + 8000
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ class State:
         self.silences = Silences(context, self.leases, self.peers, self.other_sizes)
         self.ledger = Ledger(context.incarnation)  # the partners' lease times, and which partners are lost
         # How long a lost server's leases can run.
-        self.times = FailoverTimes(context, self.leases, self.peers, self.ledger)
+        self.times = FailoverTimes(context, self.leases, self.peers, self.replica_sets, self.ledger)
         self.decisions = Decisions()  # each client's recent outcomes, for the operator
         self.demand = Demand()  # the clients that wait for an address
 

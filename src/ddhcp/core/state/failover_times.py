@@ -33,6 +33,7 @@ from .lease import HELD, Lease
 from .leases import LeaseTable
 from .ledger import Ledger, Loss, Row
 from .peers import Peers
+from .replica_sets import ReplicaSets
 from .terms import (
     DEFAULT,
     LEAD,
@@ -65,10 +66,11 @@ def margin_s(lease: Lease) -> float:
 class FailoverTimes:
     """Computes the lease times and lead times (MCLT) that apply to an address block."""
 
-    def __init__(self, context: Context, leases: LeaseTable, peers: Peers, ledger: Ledger) -> None:
+    def __init__(self, context: Context, leases: LeaseTable, peers: Peers, sets: ReplicaSets, ledger: Ledger) -> None:
         self._context = context
         self._leases = leases
         self._peers = peers
+        self._replica_sets = sets
         self._ledger = ledger
         self._configured = Terms({})
         self.assumed = Terms({})
@@ -90,11 +92,20 @@ class FailoverTimes:
         else:  # a renewal lasts the binding's term or the default, whichever is longer
             renewal_end_at = self._renewal_ends_at(row, index, lease, loss.at)
             short_end_at = max(renewal_end_at, self._term_ends_at(row, DEFAULT, index, loss.at))
-        # Then those of full length. If no running server has stored the replicated ones, they are unknown too.
-        are_replicated_leases_known = not loss.lacks_copy and row is not None and row.has_witness()
-        if not are_replicated_leases_known:
-            return max(short_end_at, self.leases_end_at(row, index, loss.uncovered_until))
-        return max(short_end_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
+        # Then those of full length.
+        if self._are_settled_leases_known(row, loss, index):
+            return max(short_end_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
+        return max(short_end_at, self.leases_end_at(row, index, loss.uncovered_until))
+
+    def _are_settled_leases_known(self, row: Row | None, loss: Loss, index: BlockIndex | None) -> bool:
+        """Return whether a running server has the leases of a lost server's settled terms (``lowered_terms.py``).
+
+        All members of a block have acknowledged those leases, so one copy is enough, however many others are lost.
+        """
+        replicas = None if index is None else self._replica_sets.get(index)
+        if replicas is not None and replicas.has_full_copy():
+            return True
+        return not loss.lacks_copy and row is not None and row.has_witness()
 
     def _renewal_ends_at(self, row: Row | None, index: BlockIndex | None, lease: Lease, lost_at: float) -> float:
         """Return when a binding ends if a lost server renewed it at the last moment.

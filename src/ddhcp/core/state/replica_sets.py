@@ -93,6 +93,12 @@ class ReplicaSet:
         member = self.members.get(node)
         return member is not None and member.state == ACTIVE
 
+    def has_full_copy(self) -> bool:
+        """Return whether this node has every lease of the block that all members have acknowledged."""
+        if not self.epoch or self.unknown_leases_until is not None:
+            return False  # nodes outside this set may have leased in the block
+        return self.has_active(SELF) or any(self.has_active(peer.address) for peer in self.current_peers())
+
     def is_represented_by(self, claimant: NodeIdentity) -> bool:
         """Return whether a node claims the address block for this replica set, rather than for one of its own."""
         return claimant in self.members and claimant != self.outsider
