@@ -145,6 +145,21 @@ def test_long_leases_of_which_one_copy_outlives_two_losses_withhold_only_their_o
     assert len(lan.arrive(SIZE)) == SIZE - 3
 
 
+def test_the_wait_that_is_forecast_after_a_power_cut_leaves_out_the_known_long_leases():
+    lan = pair(WEEK_S)
+    lan.arrive(3)
+    set_lease_time(lan, SHORT_S)
+    cut_power_of_both(lan, 1)
+    lan.run_for(120)
+    forecast_s = lan.nodes[0].inspect.forecast.takeover(lan.now).by_command_s
+    ends_at = lan.now + forecast_s
+    lan.declare_down(1, at=0)
+    (wait,) = lan.nodes[0].inspect.redundancy(lan.now).waits
+    assert lan.now + wait.ends_s == pytest.approx(ends_at)
+    lan.run_until(ends_at + 5)
+    assert len(lan.arrive(SIZE)) == SIZE - 3
+
+
 def test_a_store_of_version_07_forgets_an_undone_lease_time():
     lan = pair()
     lan.arrive(10)

@@ -26,6 +26,7 @@ from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..address_set import AddressSet
 from ..config import NEVER
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..policy import Reservation
 from ..state.component import Component
 from ..state.failover_times import margin_s
@@ -302,7 +303,8 @@ class ForecastInspection(Component):
         self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float, lease: Lease | None = None
     ) -> float:
         """Return the length of the wait if these servers are lost now, given their lease times and lead times."""
-        loss = Loss(now, lacks_copy=len(nodes) > 1 or not self._standing.state.is_confirmed)
+        alone_until = LONG_AGO if self._standing.state.is_confirmed else now
+        loss = Loss(now, alone_until, lacks_copy=len(nodes) > 1)
         ends = [self._times.wait_ends_at(self._ledger.present(node), loss, index, lease) for node in nodes]
         return max([now, *ends]) - now
 
