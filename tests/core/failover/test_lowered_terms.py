@@ -4,9 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Policy, Profile
 from ddhcp.core.pool import Pool
+from ddhcp.core.replication.lease_sync import MAX_MESH_SILENCE_S
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.core.state.terms import LEAD, STORED, with_kind
 from support.virtual_lan import VirtualLan
@@ -16,6 +18,7 @@ SHORT_S = 900
 WEEK_S = 7 * 86400
 YEAR_S = 365 * 86400
 SIZE = 30
+MESH_DEVICES = 8
 
 
 def pair(lease_s=SHORT_S, **settings):
@@ -222,18 +225,94 @@ def test_the_status_names_the_timer_of_a_subnet_beside_that_of_the_longest_lease
     assert inspect.redundancy(lan.now).waits
 
 
-def test_a_mesh_forgets_an_undone_lease_time_too():
-    config = replace(MESH, pool=Pool(0x0A000000, 27, 4), lease_time_s=60)
-    mesh = VirtualMesh(3, config)
-    mesh.arrive(*[0] * 8)
-    mesh.live(3)
-    for lease_s in (YEAR_S, 60):
-        for node in range(3):
-            mesh.feed(node, e.Reconfigure(replace(config, lease_time_s=lease_s)))
-        mesh.run_for(2)
-    mesh.live(60)
-    mesh.stopped.add(0)
-    mesh.run_for(1000)
-    mesh.arrive(*[1, 2] * 11)
+def test_a_server_that_starts_without_its_client_link_frees_its_stored_longer_leases():
+    lan = pair(2000)
+    (device,) = lan.arrive(1)
+    set_lease_time(lan, SHORT_S)
+    lan.nodes[0] = Node(lan.nodes[0].config, lan.rng)
+    lan.feed(0, lan.disks[0].start_event())
+    lan.feed(0, e.ServerLinkUp(lan.server_mac(0), lan.addresses[0]))
+    assert lan.storing(lan.held[device]) == [0, 1]
+    lan.run_for(2500)
+    assert lan.storing(lan.held[device]) == []
+
+
+def mesh_with_devices(lease_s):
+    """Return a mesh of three nodes, whose devices are all at node 0."""
+    mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 27, 4), lease_time_s=lease_s))
+    mesh.arrive(*[0] * MESH_DEVICES)
+    mesh.live(30)
+    return mesh
+
+
+def set_mesh_lease_time(mesh, seconds, nodes=(0, 1, 2)):
+    for node in nodes:
+        mesh.feed(node, e.Reconfigure(replace(mesh.nodes[node].config, lease_time_s=seconds)))
+    mesh.run_for(2)
+
+
+def renew_now_and_live(mesh, seconds):
+    for device in mesh.devices.values():
+        device.asks_at = mesh.now
+    mesh.live(seconds)
+
+
+def reused_after_losing(mesh, *lost):
+    """Lose nodes, let all short leases end, and fill the pool. Returns how many leased addresses go to newcomers."""
+    former = set(mesh.held().values())
+    mesh.stopped.update(lost)
+    mesh.run_for(MAX_MESH_SILENCE_S + 1.2 * MESH.lead_time_s)
+    running = [node for node in range(3) if node not in lost]
+    mesh.arrive(*running * (SIZE // len(running)))
     mesh.live(20)
-    assert len(mesh.held()) == 22
+    return len(former.intersection(mesh.held().values()))
+
+
+def test_a_mesh_forgets_an_undone_lease_time_too():
+    mesh = mesh_with_devices(60)
+    set_mesh_lease_time(mesh, YEAR_S)
+    set_mesh_lease_time(mesh, 60)
+    mesh.live(60)
+    assert reused_after_losing(mesh, 0) == MESH_DEVICES
+    assert len(mesh.held()) >= 22
+
+
+def restart_with_lease_time(mesh, seconds):
+    for node in range(3):
+        mesh.nodes[node] = Node(replace(mesh.nodes[node].config, lease_time_s=seconds), mesh.rng)
+        mesh.restart(node)
+        mesh.live(20)
+
+
+@pytest.mark.parametrize("lost", [(0,), (0, 1)])
+@pytest.mark.parametrize("edit", [set_mesh_lease_time, restart_with_lease_time])
+def test_a_mesh_forgets_long_leases_whose_devices_have_renewed_the_short_ones(edit, lost):
+    mesh = mesh_with_devices(WEEK_S)
+    edit(mesh, 60)
+    renew_now_and_live(mesh, 100)
+    assert reused_after_losing(mesh, *lost) == MESH_DEVICES
+
+
+def test_a_mesh_keeps_the_long_leases_of_devices_that_may_have_missed_the_ack():
+    mesh = mesh_with_devices(WEEK_S)
+    set_mesh_lease_time(mesh, 60)
+    for _ in ("request", "retransmission"):
+        renew_now_and_live(mesh, 12)
+    assert reused_after_losing(mesh, 0) == 0
+
+
+def test_a_mesh_keeps_the_long_term_while_a_replica_may_still_grant_it():
+    mesh = mesh_with_devices(WEEK_S)
+    set_mesh_lease_time(mesh, 60, nodes=(0, 2))
+    renew_now_and_live(mesh, 100)
+    assert {mesh.nodes[0].lease_at(address).term_s for address in mesh.held().values()} == {WEEK_S}
+
+
+def test_a_mesh_forgets_long_leases_that_have_expired():
+    mesh = mesh_with_devices(2000)
+    mesh.devices.clear()
+    set_mesh_lease_time(mesh, 60)
+    mesh.run_for(2200)
+    mesh.arrive(*[0] * MESH_DEVICES)
+    mesh.live(30)
+    assert reused_after_losing(mesh, 0, 1) == MESH_DEVICES

@@ -227,13 +227,14 @@ def test_a_server_without_terms_is_assumed_to_use_those_of_the_stored_dynamic_le
         ({}, ADDRESS, 9000, 7000),
         ({}, ADDRESS, 0, 7000),
         ({}, HOME, 60, 7000),
-        (None, ADDRESS, 60, 7000),
+        (None, ADDRESS, 60, OWN_LEASE_S),
         ({"is_unreachable": True}, ADDRESS, 60, 7000),
         ({"is_unreachable": True, "gone_at": NOW}, ADDRESS, 60, LONGEST_S),
     ],
 )
 def test_the_term_of_a_binding_falls_only_to_what_a_partner_may_still_grant(peer, address, renewed_s, term_s):
     node = tables()
+    replica_set(node)
     if peer is not None:
         partner(node, A, **peer)
         partner(node, B)

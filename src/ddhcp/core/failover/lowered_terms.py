@@ -32,10 +32,12 @@ class LoweredTerms(Component):
 
     def run(self, now: float) -> None:
         """Take the next step, if a term has been lowered."""
+        self._times.review_longer_terms()
         terms = self._ledger.own.terms
         if terms.former and not terms.is_settled():
             self._settle(now)
-        elif self._times.assumes_former:  # this node still allows for the old terms at peers that tell none
+        elif self._times.assumes_former and self._context.served:
+            # This node still allows for the old terms at peers that tell none.
             have_all_lowered = all(self._has_lowered(channel.peer, now) for channel in self._channels.all())
             if have_all_lowered:
                 self._times.assume_configured(now)

@@ -75,6 +75,7 @@ class FailoverTimes:
         self._configured = Terms({})
         self.assumed = Terms({})
         self.assumes_former = False  # ``assumed`` includes terms that this node has lowered since
+        self._longer_terms: dict[Address, int] = {}  # of the bindings that keep ``assumed`` above the configuration
         self._edits: deque[tuple[float, Seconds]] = deque(maxlen=MAX_EDITS)  # until when this node had which terms
 
     # --- the wait ---------------------------------------------------------------------------------
@@ -284,10 +285,24 @@ class FailoverTimes:
             if row.state in ("leased", "kept") and self._leases.plan.is_dynamic(row.address):
                 key = self._key_at(LONGEST, row.address)
                 seconds[key] = max(seconds.get(key, 0), row.term_s)
+                if row.term_s > seconds_at(self._configured.seconds, key):
+                    self._longer_terms[row.address] = row.term_s
         seconds[LONGEST] = max(seconds.values(), default=0)
         self._context.cover_lease(seconds[LONGEST])
         if self.assumed.include(Terms(seconds), now):
             self._ledger.needs_review = True
+
+    def review_longer_terms(self) -> None:
+        """When the last binding with a longer term has ended or was shortened, have ``assumed`` worked out again."""
+        if not self._longer_terms:
+            return
+        while self._longer_terms:
+            address, term_s = self._longer_terms.popitem()
+            lease = self._leases.binding(address)
+            if lease is not None and lease.term_s >= term_s:
+                self._longer_terms[address] = term_s
+                return  # one such binding is enough, so no call scans them all
+        self.assumes_former = True
 
     def lower_term(self, lease: Lease, term_s: int, now: float) -> None:
         """Before this node renews a binding, shorten its term.
@@ -305,16 +320,23 @@ class FailoverTimes:
 
         The term must cover the longest renewal that any server may still grant.
         """
-        if not term_s or not self._peers.partners or not self._leases.plan.is_dynamic(lease.address):
+        if not term_s or not self._leases.plan.is_dynamic(lease.address):
             return lease.term_s
         # A client renews after half of its lease. A much earlier request repeats the last one, whose ACK may be lost.
         if renewed_at < lease.renewed_at + term_s / 4:
             return lease.term_s
         if any(peer.is_unreachable and not peer.is_down for peer in self._peers.partners.values()):
             return lease.term_s  # that partner may still have a reservation with the longer time
+        if not self._peers.partners and not self._have_replicas_same_times(lease.address):
+            return lease.term_s
         index = self._context.pool.index_of(lease.address)
         nodes = [self._ledger.own.node, *self._peers.partners]
         return max([term_s, *[self.longest_of_s(node, index, renewed_at) for node in nodes]])
+
+    def _have_replicas_same_times(self, address: Address) -> bool:
+        """Return whether the replicas of an address have this node's lease times, which a mesh shows only by digest."""
+        digest = self._context.subnets_digest
+        return all(peer.subnets_digest == digest for peer in self._replica_sets.at(address).peers)
 
     # --- keys -------------------------------------------------------------------------------------
 
