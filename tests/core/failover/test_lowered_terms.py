@@ -6,6 +6,7 @@ import pytest
 
 from ddhcp.core import Node
 from ddhcp.core import events as e
+from ddhcp.core.config import NEVER
 from ddhcp.core.policy import ClientClass, Policy, Profile
 from ddhcp.core.pool import Pool
 from ddhcp.core.replication.lease_sync import MAX_MESH_SILENCE_S
@@ -308,11 +309,25 @@ def test_a_mesh_keeps_the_long_term_while_a_replica_may_still_grant_it():
     assert {mesh.nodes[0].lease_at(address).term_s for address in mesh.held().values()} == {WEEK_S}
 
 
-def test_a_mesh_forgets_long_leases_that_have_expired():
-    mesh = mesh_with_devices(2000)
+def served_after_peer_down(first_lease_s, pause_s, **settings):
+    """Let a device sleep on its lease, set the lease time to 60 s, and lose a node. Returns how many get a lease."""
+    mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 26, 4), lease_time_s=first_lease_s, **settings))
+    mesh.arrive(0, gap_s=30)
     mesh.devices.clear()
     set_mesh_lease_time(mesh, 60)
-    mesh.run_for(2200)
-    mesh.arrive(*[0] * MESH_DEVICES)
+    mesh.run_for(pause_s)
+    mesh.stopped.add(0)
+    mesh.arrive(1, 2, gap_s=15)
+    mesh.feed(2, e.DeclarePeerDown(mesh.nodes[0].inspect.address))
+    mesh.run_for(300)
+    mesh.arrive(*[2] * 50, gap_s=0)
     mesh.live(30)
-    assert reused_after_losing(mesh, 0, 1) == MESH_DEVICES
+    return len(mesh.held())
+
+
+def test_a_known_long_lease_does_not_withhold_the_unused_blocks_of_a_dead_mesh_node():
+    assert served_after_peer_down(WEEK_S, pause_s=30) == 52
+
+
+def test_peer_down_in_a_mesh_does_not_wait_for_long_leases_that_have_expired():
+    assert served_after_peer_down(2000, pause_s=2200, peer_down_after_s=NEVER) == 52

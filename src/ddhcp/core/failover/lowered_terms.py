@@ -40,7 +40,7 @@ class LoweredTerms(Component):
             # This node still allows for the old terms at peers that tell none.
             have_all_lowered = all(self._has_lowered(channel.peer, now) for channel in self._channels.all())
             if have_all_lowered:
-                self._times.assume_configured(now)
+                self._times.assume_configured()
 
     def _settle(self, now: float) -> None:
         """Settle the old terms, once all partners have acknowledged the longer leases."""

@@ -75,7 +75,7 @@ class FailoverTimes:
         self._configured = Terms({})
         self.assumed = Terms({})
         self.assumes_former = False  # ``assumed`` includes terms that this node has lowered since
-        self._longer_terms: dict[Address, int] = {}  # of the bindings that keep ``assumed`` above the configuration
+        self._longer_terms: dict[Address, int] = {}  # of the bindings whose term exceeds the configured one
         self._edits: deque[tuple[float, Seconds]] = deque(maxlen=MAX_EDITS)  # until when this node had which terms
 
     # --- the wait ---------------------------------------------------------------------------------
@@ -238,13 +238,16 @@ class FailoverTimes:
         }
         return ends | {LONGEST: max(ends.values())}  # a kind alone is the key for all subnets
 
-    def assume_configured(self, now: float) -> None:
-        """Once the peers have lowered their lease times too, forget the higher ones that no binding still has."""
+    def assume_configured(self) -> None:
+        """Once the peers have lowered their lease times too, assume that they use the configured ones.
+
+        As with a partner's settled terms, the stored bindings keep their own terms.
+        """
         self.assumes_former = False
         self.assumed = Terms(self._assumable().seconds | {LEAD: self.assumed.seconds[LEAD]})
         self._context.longest_term_s = self._configured.seconds[LONGEST]
         longer = [lease.stored() for lease in self._leases if lease.term_s > self.agreed_s(LONGEST, lease.address)]
-        self.assume_from(longer, now)
+        self._cover_terms_of(longer)
         self._ledger.needs_review = True
         self._ledger.have_waits_changed = True
 
@@ -280,6 +283,11 @@ class FailoverTimes:
 
     def assume_from(self, leases: Iterable[StoredLease], now: float) -> None:
         """Assume that the nodes which tell no terms may still use those of the stored bindings."""
+        if self.assumed.include(Terms(self._cover_terms_of(leases)), now):
+            self._ledger.needs_review = True
+
+    def _cover_terms_of(self, leases: Iterable[StoredLease]) -> Seconds:
+        """Raise the longest lease that may be running to the terms of these bindings. Returns the terms by subnet."""
         seconds: Seconds = {}
         for row in leases:
             if row.state in ("leased", "kept") and self._leases.plan.is_dynamic(row.address):
@@ -289,11 +297,10 @@ class FailoverTimes:
                     self._longer_terms[row.address] = row.term_s
         seconds[LONGEST] = max(seconds.values(), default=0)
         self._context.cover_lease(seconds[LONGEST])
-        if self.assumed.include(Terms(seconds), now):
-            self._ledger.needs_review = True
+        return seconds
 
     def review_longer_terms(self) -> None:
-        """When the last binding with a longer term has ended or was shortened, have ``assumed`` worked out again."""
+        """When the last binding with a longer term has ended or was shortened, have that term forgotten."""
         if not self._longer_terms:
             return
         while self._longer_terms:
