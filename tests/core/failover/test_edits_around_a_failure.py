@@ -32,7 +32,8 @@ LONG_WAITS = (50006, 50037, 50435)  # a loss dated too late; the terms of the ne
 UNSTORED_RENEWAL = 80420  # the seed in which a wait ends with a renewal that a crash may have hidden
 NEWCOMERS_TIMER = 90863  # the seed in which a server's timer declares down a server that it has never met
 COPIED_LEASES = (110913, 120052)  # two servers are lost, but the third has copied their leases under a lowered term
-FIXED_SEEDS = (EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL, NEWCOMERS_TIMER, *COPIED_LEASES)
+STALE_SLACK = (200995, 202033)  # a crash follows the lowering of a term, whose renewals the stored rows had covered
+FIXED_SEEDS = (EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL, NEWCOMERS_TIMER, *COPIED_LEASES, *STALE_SLACK)
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 

@@ -103,6 +103,16 @@ def test_a_long_renewal_that_a_crash_has_kept_from_the_partner_is_sent_before_it
     assert min(lan.nodes[0].lease_at(address).expires_at for address in lan.held.values()) > lan.now + 3900
 
 
+def test_a_crash_does_not_count_as_a_renewal_for_a_lease_time_that_was_lowered():
+    lan = pair(4000)
+    lan.arrive(4)
+    set_lease_time(lan, SHORT_S)
+    lan.run_for(3000)
+    lan.start(0, 1)
+    lan.run_for(1200)
+    assert len(lan.arrive(SIZE)) == SIZE
+
+
 def test_a_long_lease_whose_copies_are_all_lost_is_waited_for():
     lan = pair(4000, servers=3, replicas=1)
     lan.arrive(20)

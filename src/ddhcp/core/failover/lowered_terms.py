@@ -40,7 +40,18 @@ class LoweredTerms(Component):
             # This node still allows for the old terms at peers that tell none.
             have_all_lowered = all(self._has_lowered(channel.peer, now) for channel in self._channels.all())
             if have_all_lowered:
-                self._times.assume_configured()
+                self._forget_old_terms()
+
+    def _forget_old_terms(self) -> None:
+        """Stop allowing for new grants under the old terms, which no peer makes any more.
+
+        The stored rows still cover such renewals, so a crash would prolong the longer leases, and the waits for them.
+        """
+        longer = [lease for lease in self._leases if lease.term_s > self._times.agreed_s(LONGEST, lease.address)]
+        for lease in longer:
+            if lease.state is LEASED:
+                self._publisher.drop_slack(lease)
+        self._times.assume_configured(longer)
 
     def _settle(self, now: float) -> None:
         """Settle the old terms, once all partners have acknowledged the longer leases."""

@@ -238,16 +238,15 @@ class FailoverTimes:
         }
         return ends | {LONGEST: max(ends.values())}  # a kind alone is the key for all subnets
 
-    def assume_configured(self) -> None:
+    def assume_configured(self, longer: list[Lease]) -> None:
         """Once the peers have lowered their lease times too, assume that they use the configured ones.
 
-        As with a partner's settled terms, the stored bindings keep their own terms.
+        As with a partner's settled terms, the ``longer`` bindings keep their own terms.
         """
         self.assumes_former = False
         self.assumed = Terms(self._assumable().seconds | {LEAD: self.assumed.seconds[LEAD]})
         self._context.longest_term_s = self._configured.seconds[LONGEST]
-        longer = [lease.stored() for lease in self._leases if lease.term_s > self.agreed_s(LONGEST, lease.address)]
-        self._cover_terms_of(longer)
+        self._cover_terms_of([lease.stored() for lease in longer])
         self._ledger.needs_review = True
         self._ledger.have_waits_changed = True
 
