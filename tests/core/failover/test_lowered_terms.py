@@ -280,12 +280,28 @@ def reused_after_losing(mesh, *lost):
 
 
 def test_a_mesh_forgets_an_undone_lease_time_too():
+    config = replace(MESH, pool=Pool(0x0A000000, 27, 4), lease_time_s=60)
+    mesh = VirtualMesh(3, config)
+    mesh.arrive(*[0] * 8)
+    mesh.live(3)
+    for lease_s in (YEAR_S, 60):
+        for node in range(3):
+            mesh.feed(node, e.Reconfigure(replace(config, lease_time_s=lease_s)))
+        mesh.run_for(2)
+    mesh.live(60)
+    mesh.stopped.add(0)
+    mesh.run_for(1000)
+    mesh.arrive(*[1, 2] * 11)
+    mesh.live(20)
+    assert len(mesh.held()) == 22
+
+
+def test_a_mesh_reuses_a_dead_nodes_addresses_after_an_undone_lease_time():
     mesh = mesh_with_devices(60)
     set_mesh_lease_time(mesh, YEAR_S)
     set_mesh_lease_time(mesh, 60)
     mesh.live(60)
     assert reused_after_losing(mesh, 0) == MESH_DEVICES
-    assert len(mesh.held()) >= 22
 
 
 def restart_with_lease_time(mesh, seconds):
