@@ -87,4 +87,4 @@ class LoweredTerms(Component):
         row = self._ledger.present(peer.address)
         if row is not None and tells_terms(peer):
             return row.terms.longest_s(LONGEST, now) <= self._ledger.own.terms.longest_s(LONGEST, now)
-        return peer.subnets_digest == self._context.subnets_digest
+        return self._times.has_same_times(peer)

@@ -333,16 +333,15 @@ class FailoverTimes:
             return lease.term_s
         if any(peer.is_unreachable and not peer.is_down for peer in self._peers.partners.values()):
             return lease.term_s  # that partner may still have a reservation with the longer time
-        if not self._peers.partners and not self._have_replicas_same_times(lease.address):
-            return lease.term_s
+        if not self._peers.partners and not all(map(self.has_same_times, self._replica_sets.at(lease.address).peers)):
+            return lease.term_s  # a mesh node may still renew for the longer time
         index = self._context.pool.index_of(lease.address)
         nodes = [self._ledger.own.node, *self._peers.partners]
         return max([term_s, *[self.longest_of_s(node, index, renewed_at) for node in nodes]])
 
-    def _have_replicas_same_times(self, address: Address) -> bool:
-        """Return whether the replicas of an address have this node's lease times, which a mesh shows only by digest."""
-        digest = self._context.subnets_digest
-        return all(peer.subnets_digest == digest for peer in self._replica_sets.at(address).peers)
+    def has_same_times(self, peer: Peer) -> bool:
+        """Return whether a peer that tells no terms has this node's lease times, by the digest of its subnets."""
+        return peer.subnets_digest == self._context.subnets_digest
 
     # --- keys -------------------------------------------------------------------------------------
 
