@@ -32,11 +32,13 @@ def _link(name: str, server: int) -> e.ClientLink:
 class LivedInLan(ManagedLan6):
     """A keyed pair whose devices have their leases. ``router``: a DHCPv6 client with an address and a prefix."""
 
-    def __init__(self, directory: Path, patch: pytest.MonkeyPatch, resources: contextlib.ExitStack) -> None:
+    def __init__(
+        self, directory: Path, patch: pytest.MonkeyPatch, resources: contextlib.ExitStack, toml: str = ""
+    ) -> None:
         pool = Pool(int(IPv4Address(f"{HOME}0")), 24, 32)
         super().__init__(directory, patch, resources, SERVERS, pool=pool, policy=Policy(serves_prefix=False))
         self._blank = self.nodes[0].config
-        self.servers[0].ask("config-apply", toml=shared_configuration("client0"))
+        self.servers[0].ask("config-apply", toml=toml or shared_configuration("client0"))
         self.pass_time(30)
         self.residents = Residents(self.deliver)
         self.residents.move_in()
