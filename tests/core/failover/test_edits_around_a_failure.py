@@ -33,7 +33,16 @@ UNSTORED_RENEWAL = 80420  # the seed in which a wait ends with a renewal that a 
 NEWCOMERS_TIMER = 90863  # the seed in which a server's timer declares down a server that it has never met
 COPIED_LEASES = (110913, 120052)  # two servers are lost, but the third has copied their leases under a lowered term
 STALE_SLACK = (200995, 202033)  # a crash follows the lowering of a term, whose renewals the stored rows had covered
-FIXED_SEEDS = (EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL, NEWCOMERS_TIMER, *COPIED_LEASES, *STALE_SLACK)
+MISSED_LOWERING = 300037  # a server returns, whose partner has lowered a term and died meanwhile
+FIXED_SEEDS = (
+    EARLY_CONSENT,
+    MISSED_LOWERING,
+    *LONG_WAITS,
+    UNSTORED_RENEWAL,
+    NEWCOMERS_TIMER,
+    *COPIED_LEASES,
+    *STALE_SLACK,
+)
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 

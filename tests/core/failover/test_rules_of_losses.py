@@ -288,6 +288,24 @@ def test_terms_are_taken_from_a_third_server_only_for_a_store_that_cannot_tell_t
     assert row.terms.seconds[LONGEST] == (LONGEST_S if learns else 60)
 
 
+@pytest.mark.parametrize(
+    ("known", "told", "loss", "learns"),
+    [
+        (1, 2, COVERED, True),
+        (1, 2, None, False),
+        (2, 2, COVERED, False),
+        (2, 1, COVERED, False),
+        (0, 2, COVERED, False),
+    ],
+)
+def test_a_missed_lowering_is_learnt_from_a_later_copy_once_its_server_is_down(known, told, loss, learns):
+    node = tables()
+    partner_row(node, B)
+    row = partner_row(node, A, seconds={LONGEST: 90000}, revision=known)
+    tell(node, new_row(A, loss=loss, revision=told))
+    assert row.terms.longest_s(LONGEST, NOW) == (LONGEST_S if learns else 90000)
+
+
 def test_names_and_listed_witnesses_are_learnt():
     node = tables()
     witness = partner_row(node, B)

@@ -52,7 +52,7 @@ def _is_same(one: Loss | None, other: Loss | None) -> bool:
 
 
 def _adopt_terms(known: Terms, received: Terms, now: float, *, is_rolled_back: bool) -> bool:
-    """Update the ``known`` terms of a server with those that it has sent itself. Returns whether they have changed.
+    """Update the ``known`` terms of a server with those that it has sent later. Returns whether they have changed.
 
     The server knows best which of its lowered terms still have leases, unless its store ``is_rolled_back``.
     """
@@ -299,6 +299,8 @@ class Losses(Component):
             if row is not present and not row.is_replaced:
                 self._record_replacement(row, now)
         has_changed = _adopt_terms(present.terms, theirs.own.terms, now, is_rolled_back=is_rolled_back)
+        has_changed = has_changed or present.revision != theirs.own.revision
+        present.revision = theirs.own.revision
         if has_changed or present.has_stopped or not ledger.is_witness(present):
             present.has_stopped = False
             present.witnesses.add(ledger.own.identifier)
@@ -323,6 +325,11 @@ class Losses(Component):
         # A witness gets the terms of a running server from that server alone, since a peer's copy may be out of date.
         takes_terms = received.is_replaced or row.node == SELF or not ledger.is_witness(row)
         has_new_terms = takes_terms and row.terms.include(received.terms, now)
+        # A server that is down cannot tell of a lowering that this node has missed.
+        if not takes_terms and received.loss is not None and 0 < row.revision < received.revision:
+            has_new_terms = _adopt_terms(row.terms, received.terms, now, is_rolled_back=False)
+            row.revision = received.revision
+            ledger.have_waits_changed = True
         if has_new_terms or new_witnesses:
             row.witnesses |= new_witnesses
             ledger.note_changed()

@@ -204,6 +204,7 @@ class FailoverTimes:
         if is_lowered and self._ledger.agreed:
             terms.seconds = lowest(before, self._ledger.agreed)  # a term that a partner has yet to store was never used
         terms.change(seconds, now, self.last_ends(now) if is_lowered else None)
+        self._ledger.own.revision += 1
         self._ledger.note_changed()
         self.assumes_former = self.assumes_former or is_lowered
         if before:

@@ -72,6 +72,7 @@ class Row:
         self.node = node
         self.name = ""  # for the operator
         self.terms = Terms({})
+        self.revision = 0  # how often the server had changed its terms when it sent them; 0 if unknown
         self.witnesses: set[bytes] = set()  # the row IDs of the stores that this one has been in contact with
         self.loss: Loss | None = None  # None while it may run
         self.is_replaced = False  # the server has another store now; final, and implies a loss

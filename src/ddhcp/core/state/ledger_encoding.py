@@ -3,12 +3,13 @@
 The *ledger* (``ledger.py``) has one row for each lease store of each partner: the lease times (*terms*) under which it
 grants, and whether and when it was lost. Instants are written as offsets from ``now``, so clocks need not agree.
 
-The format, compressed with zlib, is three lists, each after a 32-bit count:
+The format, compressed with zlib, is four lists, each after a 32-bit count:
 
 * the rows, that of the ledger's holder first. Each is ``_ROW`` followed by three lists: the IDs of the rows that it has
   met (*witnesses*), its terms, and its former terms.
 * the holder's terms as all partners have stored them; empty in a message.
 * the addresses that were reserved too recently for all partners to know, with the time; empty in a message.
+* the revision of each row's terms. Version 0.7 neither writes nor reads this list.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ _ROW: Final = struct.Struct("!8s16sBBdddId64s")
 _WITNESS: Final = struct.Struct("!8s")
 _TERM: Final = struct.Struct("!17sI")  # key, seconds
 _FORMER_TERM: Final = struct.Struct("!17sId")  # key, seconds, until when the term still counts
+_REVISION: Final = struct.Struct("!Q")
 _RESERVED: Final = struct.Struct("!Qd")  # address, when it was reserved
 
 # The flags of a row, named after the fields of ``Row`` and ``Loss``.
@@ -62,6 +64,7 @@ def write_ledger(ledger: Ledger, holder: NodeIdentity, now: float, hosts_known_a
         _counted([_write_row(row, holder, row_ids, now) for row in rows]),
         _write_seconds(ledger.agreed if is_for_store else {}),
         _counted(reserved),
+        _counted([_REVISION.pack(row.revision) for row in rows]),
     ]
     return zlib.compress(b"".join(parts), 1)
 
@@ -124,11 +127,15 @@ class _Reader:
         count = self._one(_COUNT)[0]
         if not 0 < count <= MAX_ROWS + 1:
             raise ValueError("a ledger has its holder's row, and a limited number of others")
-        ledger.own = self._row()
-        ledger.rows = {row.identifier: row for row in [self._row() for _ in range(count - 1)]}
-        ledger.agreed = self._seconds()
+        rows = [self._row() for _ in range(count)]
+        ledger.own = rows[0]
+        ledger.rows = {row.identifier: row for row in rows[1:]}
+        ledger.agreed = self.seconds()
         ledger.reserved_at = {address: self._instant(offset_s) for address, offset_s in self._many(_RESERVED)}
         ledger.hosts_edited_at = max(ledger.reserved_at.values(), default=LONG_AGO)
+        if self._position < len(self._data):
+            for row, revision in zip(rows, self._many(_REVISION), strict=True):
+                row.revision = revision[0]
         return ledger
 
     def _row(self) -> Row:
