@@ -16,6 +16,10 @@
 #define LOWERED 0 /* 1: the second part, in which a lowered term stops counting before its leases have ended */
 #endif
 
+#ifndef MESH
+#define MESH 0 /* 1: the third part, in which the nodes send no ledger */
+#endif
+
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define ACKNOWLEDGED_TERMS 1       /* a server uses higher terms only once the witness has stored them */
 #define LOWERS_BEFORE_TELLING 2    /* and gives up the higher terms before it tells lower ones */
@@ -29,7 +33,11 @@
 #define LOWERED_AFTER_RENEWAL 11   /* a binding keeps its term until the client has renewed the shorter lease */
 #define LOWERED_NEEDS_COPY 12      /* an heir without the records waits for the last lease under the lowered term */
 #define LOWERED_AT_ALL_MEMBERS 13  /* a third member that has copied the records must have stored those leases too */
-/* An assumption, which can be left out in the same way. */
+#define MESH_HEARS_FIRST 14        /* a mesh node uses a higher term only once it has heard its replica */
+#define MESH_STORES_TERMS 15       /* and a restart does not change the term that it assumes of that replica */
+#define MESH_LENGTHENS_STORED 16   /* any renewal beyond the binding's term needs a replica */
+/* Assumptions, which can be left out in the same way. */
+#define MESH_SETTINGS_AGREE 17     /* a node leases in a block without replicas only if both had one setting in contact */
 #define JOIN_IS_NOT_MISSED 9       /* a server that reaches the witness after the join reaches the newcomer too */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
@@ -43,7 +51,55 @@
 #define less(a) (a - (a > 0))
 #define larger(a, b) (a > b -> a : b)
 
-#if !LOWERED
+#if MESH
+
+/* The operator raises the lease time at each of two nodes, at any moment. Each assumes of the other the term that it had
+ * itself at their last contact. The server renews a stored binding unheard, or leases in a block of its own, and fails. */
+
+#define SHORT 2
+#define LONG 5
+#define SERVER 0
+#define HEIR 1
+
+bit runs = 1, settings_agreed = 1;
+byte lease[2] = SHORT, assumed[2] = SHORT;
+byte binding_term = SHORT, lost_for, holder_remaining;
+
+#define usable (RULE(MESH_HEARS_FIRST) -> assumed[SERVER] : lease[SERVER])
+
+active proctype mesh() {
+end:
+    do
+    :: d_step { runs -> printf("the operator raises the server's lease time\n"); lease[SERVER] = LONG }
+    :: d_step { printf("the operator raises the heir's lease time\n"); lease[HEIR] = LONG }
+    :: d_step { runs ->
+        printf("the nodes hear each other\n");
+        assumed[SERVER] = lease[SERVER];
+        assumed[HEIR] = lease[HEIR];
+        settings_agreed = lease[SERVER] == lease[HEIR] }
+    :: d_step { runs ->
+        printf("the server restarts\n");
+        assumed[SERVER] = (RULE(MESH_STORES_TERMS) -> assumed[SERVER] : lease[SERVER]) }
+    :: d_step { printf("the heir loses its store, and assumes its own term\n"); assumed[HEIR] = lease[HEIR] }
+    :: d_step { runs -> printf("the replicas store a renewal, whose ACK may be lost\n"); binding_term = usable }
+    :: d_step { runs ->
+        printf("the server renews the lease of client 1 unheard\n");
+        holder_remaining = larger(holder_remaining, (RULE(MESH_LENGTHENS_STORED) -> binding_term : usable)) }
+    :: d_step { runs && NEEDS(MESH_SETTINGS_AGREE, settings_agreed) ->
+        printf("the server leases the address to client 1 without replicas\n");
+        holder_remaining = larger(holder_remaining, usable) }
+    :: d_step { runs -> printf("the server fails\n"); runs = 0 }
+    :: d_step {
+        printf("tick\n");
+        lost_for = lost_for + (!runs && lost_for < LONG);
+        holder_remaining = less(holder_remaining) }
+    :: d_step { lost_for >= larger(assumed[HEIR], binding_term) ->
+        printf("the address is leased to client 2\n");
+        assert(holder_remaining == 0) }
+    od
+}
+
+#elif !LOWERED
 
 #define SHORT 2 /* ticks of a lease; a lead time is 1 or 2 */
 #define LONG 3

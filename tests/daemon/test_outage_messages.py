@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from ddhcp.core import dotted
@@ -11,6 +13,7 @@ from ddhcp.daemon.runtime.deferred import Deferred
 from support.api_host import Host, configure, problems
 from support.cluster import KEYED, PRINTER, Cluster
 from support.virtual_lan import VirtualLan
+from support.virtual_mesh import MESH, VirtualMesh
 
 
 def shown(status, capsys):
@@ -81,6 +84,17 @@ def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted():
     declare_down(lan)
     lan.run_for(620)
     assert edit("10.0.5.10-10.0.5.99") is None
+
+
+def test_a_longer_lease_time_beside_a_missing_mesh_node_comes_with_a_warning():
+    mesh = VirtualMesh(3, replace(MESH, keys=KEYED.keys))
+    mesh.arrive(0, gap_s=5)
+    host = Host(mesh, 0)
+    longer = {"values": {"lease-time": "1d"}, "dry_run": True}
+    assert "warning" not in answered(mesh, host, "config-set", **longer)
+    mesh.stopped.add(1)
+    mesh.arrive(0, gap_s=20)
+    assert "is back or declared down" in answered(mesh, host, "config-set", **longer)["warning"]
 
 
 def test_changes_that_a_stopped_partner_would_contradict_come_with_a_warning():

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import sqlite3
+import subprocess
+import sys
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -13,13 +15,28 @@ from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core.events import Start
 from ddhcp.core.records import StoredLease, StoredMember, StoredNode, StoredPeer, StoredReplicaSet
+from ddhcp.core.state.ledger import Ledger
+from ddhcp.core.state.ledger_encoding import write_ledger
 from ddhcp.store import database
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.schema import APPLICATION_ID, MIGRATIONS
+from support.releases import extract
 
 POOL = Pool(0x0A000100, 24, 32)
 WALL = 4_000_000_000.0
 PEER = StoredPeer(b"\xfe" * 16, bytes(8), 60.0, "zürich", 0x0A000102, True)
+MESH_NODE = replace(PEER, partner_address=0, terms=b"terms")
+READ_AND_WRITE = """
+import dataclasses, pathlib, sys
+from ddhcp.core.effects import SavePeer
+from ddhcp.core.state.ledger_encoding import read_ledger
+from ddhcp.store.database import SqliteStore
+store = SqliteStore(pathlib.Path(sys.argv[1]))
+found = store.load()
+assert read_ledger(found.node.ledger, b"", 0.0) and not hasattr(found.peers[0], "terms")
+store.commit([SavePeer(dataclasses.replace(found.peers[0], name="renamed"))])
+store.close()
+"""
 NODE = StoredNode(b"\xfd" * 16, bytes(8), 2**40, True)
 REPLICAS = StoredReplicaSet(
     3, 2**32 - 1, PEER.address, (StoredMember(PEER.address, 0, 2, 50.0), StoredMember(b"", 1, 1))
@@ -46,6 +63,24 @@ def test_failover_state_is_saved_replaced_and_deleted(path: Path) -> None:
     smaller = replace(REPLICAS, members=REPLICAS.members[1:])
     assert restart(path, f.SaveReplicaSet(smaller)).replica_sets == (smaller,)
     assert restart(path, f.ForgetReplicaSet(3)).replica_sets == ()
+
+
+def test_the_terms_of_a_mesh_node_are_saved_and_deleted_with_its_row(path: Path) -> None:
+    assert restart(path, f.SavePeer(MESH_NODE)).peers == (MESH_NODE,)
+    assert restart(path, f.SavePeer(PEER)).peers == (PEER,)
+    restart(path, f.SavePeer(MESH_NODE))
+    restart(path, f.ForgetPeer(PEER.address))
+    with closing(sqlite3.connect(path)) as db:
+        assert db.execute("select * from peer_terms").fetchall() == []
+
+
+@pytest.mark.slow
+def test_version_0_7_reads_a_store_with_mesh_terms_and_a_ledger_with_revisions(path: Path) -> None:
+    node = replace(NODE, ledger=write_ledger(Ledger(b""), NODE.address, 0.0))
+    restart(path, f.SavePeer(MESH_NODE), f.SaveNode(node))
+    source = extract("0.7.0", path.parent)
+    subprocess.run([sys.executable, "-S", "-c", READ_AND_WRITE, path], cwd=source, check=True)
+    assert [peer.name for peer in restart(path).peers] == ["renamed"]
 
 
 def test_an_unfinished_merge_is_stored(path: Path) -> None:

@@ -18,8 +18,12 @@ def test_a_lowered_term_stops_counting_safely_despite_a_lost_ack_and_a_lost_stor
     assert_safe("terms LOWERED=1")
 
 
+def test_a_mesh_waits_safely_by_the_terms_of_the_last_contact() -> None:
+    assert_safe("terms MESH=1")
+
+
 @pytest.mark.parametrize("rule", rules_of("terms"))
 def test_omitting_a_rule_of_the_ledger_gives_a_duplicate(rule: str) -> None:
-    part = f"LOWERED={int(rule.startswith('LOWERED'))}"
+    part = f"LOWERED={int(rule.startswith('LOWERED'))} MESH={int(rule.startswith('MESH'))}"
     steps = counterexample(f"terms BOUND={int(rule == 'LENGTHENING_IS_STORED')} {part} WITHOUT={rule}")
     assert "duplicate address" in steps

@@ -213,8 +213,8 @@ class Node:
             components.peer_claims.restore(claim, now)
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
-        if self._peers.partners:
-            components.times.assume_from(event.leases, now)
+        if self._peers:
+            components.times.restore(event.leases, now)
         if context.served:
             components.times.note_serving(now)
         components.authority.note_hosts()

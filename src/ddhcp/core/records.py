@@ -48,6 +48,7 @@ class StoredPeer:
     ``takeover_rank``: how far it has gone in serving alone while it did not hear this node; 0 after a synchronisation.
     ``protected_until``: written by versions before 0.7: when its last lease ends that this node does not know.
     ``served_until``: written by version 0.6: when it can last have granted such a lease.
+    ``terms``: the encoded lease times of a mesh node; b"" if unknown.
     """
 
     address: NodeIdentity
@@ -65,6 +66,7 @@ class StoredPeer:
     retired_at: float | None = None
     served_until: float | None = None
     takeover_rank: int = 0
+    terms: bytes = b""
 
 
 @dataclass(slots=True, frozen=True)

@@ -348,6 +348,8 @@ class Components(State):
         self._advertise_links(now, only)
         if self.context.served:
             self.times.note_serving(now)
+        for peer in self.times.mesh.awaited():
+            self.channels.probe(peer, now)
 
     def _advertise_links(self, now: float, only: set[Address] | None = None) -> None:
         """Tell the peers which subnets this node serves, and have the affected blocks reviewed."""

@@ -44,10 +44,11 @@ from ..core.records import (
     StoredPeer,
     StoredReplicaSet,
 )
-from .contents import UNMERGED, shifted
+from .contents import UNMERGED, has_peer_terms, shifted
 from .history import write_history
 from .lease_rows import ROWS_PER_STATEMENT, insert_leases
 from .pool_change import BlockKeys
+from .schema import PEER_TERMS
 
 _LEASE_VALUES: Final = len(fields(StoredLease))  # a batch has these for each lease, plus one, in one flat list
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
@@ -205,6 +206,7 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
             shifted(peer.protected_until, to_wall), shifted(peer.retired_at, to_wall),
             shifted(peer.served_until, to_wall), peer.takeover_rank,
         )  # fmt: skip
+        _save_terms(db, peer.address, peer.terms)
     elif isinstance(effect, SaveHost):
         host = effect.host
         _insert(db, "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed)
@@ -228,6 +230,7 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
         db.execute("delete from lease where address = ?", (effect.address,))
     elif isinstance(effect, ForgetPeer):
         db.execute("delete from peer where address = ?", (effect.address,))
+        _save_terms(db, effect.address, b"")
     elif isinstance(effect, ForgetHost):
         db.execute("delete from host where mac = ?", (effect.mac,))
 
@@ -241,6 +244,14 @@ def _write_replica_set(db: sqlite3.Connection, key: int, row: StoredReplicaSet, 
             db, "replica_member", key, position, member.node, member.rank, member.state,
             shifted(member.lost_at, to_wall), is_covered, member.is_cleared,
         )  # fmt: skip
+
+
+def _save_terms(db: sqlite3.Connection, peer: bytes, terms: bytes) -> None:
+    if terms:
+        db.execute(PEER_TERMS)
+        _insert(db, "peer_terms", peer, terms)
+    elif has_peer_terms(db):
+        db.execute("delete from peer_terms where address = ?", (peer,))
 
 
 def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:

@@ -64,6 +64,7 @@ where typeof(address) = 'blob' and length(address) = 16
     and (served_until is null or typeof(served_until) = 'real' and abs(served_until) < 1e11)
     and typeof(takeover_rank) = 'integer'
 """
+_VALID_PEER_TERMS = "select address, terms from peer_terms where typeof(terms) = 'blob'"
 _VALID_HOSTS = """
 select mac, address, name, version, author, is_removed from host
 where typeof(mac) = 'blob' and length(mac) = 6 and (address is null or address between 0 and 4294967295)
@@ -146,7 +147,8 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
         StoredClaim(keys.index(key), owner_id, owner, until + to_boot)
         for key, owner_id, owner, until in db.execute(_VALID_CLAIMS)
     ]
-    contents.peers = [_read_peer(row, to_boot) for row in db.execute(_VALID_PEERS)]
+    terms = dict(db.execute(_VALID_PEER_TERMS)) if has_peer_terms(db) else {}
+    contents.peers = [_read_peer(row, terms.get(row[0], b""), to_boot) for row in db.execute(_VALID_PEERS)]
     contents.hosts = [
         StoredHost(mac, address, name, version, author, bool(is_removed))
         for mac, address, name, version, author, is_removed in db.execute(_VALID_HOSTS)
@@ -180,13 +182,18 @@ def shifted(at: float | None, offset: float) -> float | None:
     return None if at is None else at + offset
 
 
-def _read_peer(row: tuple[Any, ...], to_boot: float) -> StoredPeer:
+def has_peer_terms(db: sqlite3.Connection) -> bool:
+    """Return whether the store has the optional table of the mesh nodes' lease times."""
+    return db.execute("select 1 from sqlite_schema where name = 'peer_terms'").fetchone() is not None
+
+
+def _read_peer(row: tuple[Any, ...], terms: bytes, to_boot: float) -> StoredPeer:
     address, node_id, until, name, partner_address, is_down, locator, capabilities, silent_s, sequence = row[:10]
     has_resigned, protected_until, retired_at, served_until, takeover_rank = row[10:]
     return StoredPeer(
         address, node_id, until + to_boot, name.decode(errors="replace"), partner_address, bool(is_down), locator,
         capabilities, silent_s, sequence, bool(has_resigned), shifted(protected_until, to_boot),
-        shifted(retired_at, to_boot), shifted(served_until, to_boot), takeover_rank,
+        shifted(retired_at, to_boot), shifted(served_until, to_boot), takeover_rank, terms,
     )  # fmt: skip
 
 

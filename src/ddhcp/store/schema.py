@@ -5,7 +5,7 @@ The tables hold the following; ``core/records.py`` explains their columns.
 * ``lease``: the latest binding of each address. ``past``: the lease history.
 * ``block``: the address blocks that this node owns. ``claim``: those of other nodes.
 * ``replica_set``, ``replica_member``: which nodes store each block's leases.
-* ``node``, ``peer``: what this node must remember about itself and about other nodes.
+* ``node``, ``peer``, ``peer_terms``: what this node must remember about itself and about other nodes.
 * ``host``: reservations of earlier versions, which the daemon moves to the shared configuration.
 * ``pool``: the prefix and block size. ``clock``: the offset between the file's times and the time since boot.
 """
@@ -112,4 +112,6 @@ MIGRATIONS = (
     alter table node add column ledger_at real not null default 0.0;
     """,
 )
+# The first write to this table creates it. A migration would keep version 0.7 from opening the store.
+PEER_TERMS = "create table if not exists peer_terms (address blob primary key, terms blob not null) without rowid"
 WIDE_SLOTS_SINCE = 9  # the first format in which the numbers that stand for IPv6 addresses have more than 32 bits

@@ -194,7 +194,7 @@ class Waits(Component):
         A member that is back tells the leases of its present store, so only those of its former store are unknown.
         """
         former = self._ledger.lost_stores(node) if replicas.has_live(node) else []
-        return max(former, key=Row.lost_at) if former else self._ledger.present(node)
+        return max(former, key=Row.lost_at) if former else self._times.row_of(node)
 
     # --- all free addresses -------------------------------------------------------------------------
 
@@ -254,7 +254,8 @@ class Waits(Component):
         # ``gone_at`` is the end of the wait for any block, as computed when the peer was declared down, and infinity
         # before that. The ledger may give an earlier end for this block.
         is_shorter = peer.is_down and bool(rows) and wait.ends_at < peer.gone_at
-        return wait if is_shorter else Wait(wait.reason, peer.gone_at)
+        is_mesh_node = peer.is_down and not peer.partner_address and not rows  # it leases in its share at full length
+        return wait if is_shorter else Wait(SERVED_ALONE if is_mesh_node else wait.reason, peer.gone_at)
 
     def awaits_partner(self) -> bool:
         """Return whether a partner that is not down has yet to tell what it did in this node's absence."""

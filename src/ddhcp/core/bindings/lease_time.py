@@ -133,6 +133,8 @@ class LeaseTimes(Component):
         # A partner that takes over waits no longer than the lease time that it knows.
         if purpose is not TO_FORWARD and self._peers.partners and self._leases.plan.is_in_ranges(address):
             length.limit(self._partners.known_term_s(address), PARTNER_LEASE_TIME)
+        if purpose is not TO_FORWARD and self._times.mesh.awaited() and self._leases.plan.is_dynamic(address):
+            length.limit(self._times.mesh_limit_s(address), PARTNER_LEASE_TIME)
         length.term_s = length.seconds
         length.limit(client.prefix_lifetime_s(address, now), PREFIX_LIFETIME)
         if purpose is TO_FORWARD:
@@ -159,9 +161,8 @@ class LeaseTimes(Component):
     def limit_to_lead_time(self, length: Length, address: Address) -> None:
         """Shorten a lease that no replica has stored (MCLT, RFC 8156 4.4)."""
         length.limit(self._times.lead_s, LEAD_TIME)
-        if self._exceeds_agreed(
-            DEFAULT, address, length.seconds
-        ):  # the replicas may have the binding with a shorter term
+        # The replicas may have the binding with a shorter term.
+        if self._exceeds_agreed(DEFAULT, address, length.seconds):
             length.limit(self._times.agreed_s(DEFAULT, address), PARTNER_LEASE_TIME)
 
     def granted_elsewhere(self, client: Applicant, address: Address, granted_s: int, now: float) -> Length:
@@ -208,8 +209,9 @@ class LeaseTimes(Component):
         """Return whether a lease needs a replica, because it would outlast the wait after this node's loss."""
         if holder is not None and not begins_binding(client, holder):
             # For a binding that they have stored, the replicas allow for its term or the default, whichever is longer.
+            # Mesh nodes do not acknowledge the default, so there only the binding's term is certain.
             needs_replica = holder.is_pending or (
-                term_s > holder.term_s and self._exceeds_agreed(DEFAULT, address, term_s)
+                term_s > holder.term_s and (not self._peers.partners or self._exceeds_agreed(DEFAULT, address, term_s))
             )
         elif self._context.config.replicas_before_ack > 0:
             needs_replica = True
@@ -226,11 +228,11 @@ class LeaseTimes(Component):
         return self._authority.is_reserved_everywhere(address, self._replica_sets.at(address), now)
 
     def _exceeds_agreed(self, kind: int, address: Address, seconds: int) -> bool:
-        """Return whether a lease in a dynamic range is longer than the partners expect of this node.
+        """Return whether a lease in a dynamic range is longer than the replicas expect of this node.
 
         ``kind``: which of the lease times that they have stored applies, the ``DEFAULT`` or the ``LONGEST``.
         """
-        is_limited = bool(self._peers.partners) and self._leases.plan.is_in_ranges(address)
+        is_limited = bool(self._peers) and self._leases.plan.is_in_ranges(address)
         return is_limited and seconds > self._times.agreed_s(kind, address)
 
     def can_await_replica(self, address: Address) -> bool:

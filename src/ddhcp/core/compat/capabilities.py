@@ -189,6 +189,11 @@ def economises(peer: Peer) -> bool:
     return peer.can(CAN_ECONOMISE) and not peer.partner_address
 
 
+def keeps_mesh_terms(peer: Peer) -> bool:
+    """Return whether a peer, heard or stored, is a mesh node that uses no raised lease time while it is cut off."""
+    return bool(peer.capabilities & CAN_ECONOMISE) and not peer.partner_address
+
+
 def tells_terms(peer: Peer) -> bool:
     """Return whether a peer, heard or stored, exchanges lease times in a ledger.
 

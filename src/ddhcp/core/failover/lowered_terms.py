@@ -10,7 +10,7 @@ unknown leases. Once the partner has all the longer leases, the old term is *set
 from __future__ import annotations
 
 from ..bindings.record_publisher import Publisher
-from ..compat.capabilities import tells_terms
+from ..compat.capabilities import keeps_mesh_terms, tells_terms
 from ..identity.peer import Peer
 from ..replication.lease_sync import Channels
 from ..state.component import Component, State
@@ -87,4 +87,6 @@ class LoweredTerms(Component):
         row = self._ledger.present(peer.address)
         if row is not None and tells_terms(peer):
             return row.terms.longest_s(LONGEST, now) <= self._ledger.own.terms.longest_s(LONGEST, now)
-        return self._times.has_same_times(peer)
+        # A mesh node that is down keeps its terms, whatever this node assumes of the others.
+        is_down = peer.is_unreachable and not self._channels.is_watched(peer) and keeps_mesh_terms(peer)
+        return is_down or not peer.has_longer_leases

@@ -87,6 +87,10 @@ class Peer:
     differences: tuple[str, ...] = ()  # how its subnets conflict with this node's
     compared: tuple[int, int] = (0, 0)  # checksums of the two lists that ``differences`` is about
     shorter_lease_s: int = NEVER  # its least lease time that is shorter than here; NEVER if it has a ledger
+    has_longer_leases: bool = True  # in a subnet that this node has too; also while its list is unknown
+
+    # Its lease times if it sends no ledger, state/mesh_terms.py: this node's own when it was last heard. Stored.
+    terms: dict[int, int] = field(default_factory=dict)
 
     # Whether it answers, membership/failure_detection.py. None of these frees an address.
     is_unreachable: bool = False  # it does not acknowledge; reset, to try again, after this node's own absence

@@ -96,21 +96,28 @@ class WaitInspection(Component):
             return None
         if replicas is not None and lease is not None:
             wait = wait.or_longer(self._wait_rules.for_binding(lease, replicas))
-        elif replicas is None or self._leases.allocator(address) == NOBODY:
-            wait = self._with_claim_waits(wait, index, now)
         else:
-            wait = self._with_allocators_wait(wait, self._leases.allocator(address), replicas)
+            wait = self.when_free(address, now)
         if lease is None and self._authority.is_reserved_at_partners(address, replicas):
             # The host gets its address as soon as no server can be unaware of the reservation.
             wait = min(wait, self._wait_rules.for_reservation(address), key=lambda candidate: candidate.ends_at)
         scope = self._leases.plan.scope_at(address) or HOME_SCOPE
         return self._view(wait, {self.subnet_of(scope)}, now) if wait.ends_at > now else None
 
+    def when_free(self, address: Address, now: float) -> Wait:
+        """Return the wait that applies to an address while it has no binding."""
+        index = self._context.pool.index_of(address)
+        replicas = self._replica_sets.get(index)
+        wait = self._wait_rules.for_partners(now)
+        if replicas is None or self._leases.allocator(address) == NOBODY:
+            return self._with_claim_waits(wait, index, now)
+        return self._with_allocators_wait(wait, self._leases.allocator(address), replicas)
+
     def _with_claim_waits(self, wait: Wait, index: BlockIndex, now: float) -> Wait:
         """Return the longest of ``wait`` and the waits before this node may claim an unclaimed block."""
         claimants = self._arbitration.missing_claimants(index, now)
         own = self._for_own_share(index, now)
-        for other in [own, *(self._wait_rules.for_share(node, index) for node in claimants)]:
+        for other in [own, *(self._for_share(node, index, now) for node in claimants)]:
             if other.ends_at < math.inf:  # a wait has no end, and has not begun, until its server is declared down
                 wait = wait.or_longer(other)
         return wait
@@ -194,14 +201,15 @@ class WaitInspection(Component):
         """Describe a wait, with the partners that may have the same wait, and the lost stores that may have leases."""
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
         rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
-        lost = [self._name_of(row) for row in rows] or self._names_of_down_members()
+        lost = [self._name_of(row) for row in rows] or self._names_of_down_members(now)
         return WaitView(
             wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), tuple(sorted(lost))
         )
 
-    def _names_of_down_members(self) -> list[str]:
+    def _names_of_down_members(self, now: float) -> list[str]:
         """Name the lost servers that no ledger lists, as in a mesh."""
         down = {node for each in self._replica_sets.all() for node in each.members if not each.has_live(node)}
+        down |= {peer.address for peer in self._peers if now < peer.gone_at < math.inf}
         return [self._name_of_node(node) for node in down if node != NOBODY]
 
     def _name_of_node(self, node: NodeIdentity) -> str:
@@ -257,9 +265,10 @@ class WaitInspection(Component):
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One sampled block stands for all of its scope."""
         plan = self._leases.plan
-        if now >= self._ledger.leases_end_at and not self._partners.was_taken_over:
+        down = [peer.address for peer in self._peers if now < peer.gone_at < math.inf]
+        if now >= self._ledger.leases_end_at and not down and not self._partners.was_taken_over:
             return  # no lost store can have leases, and no partner has served in this node's place
-        missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None])
+        missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None] + down)
         inquired = self._inquired_blocks()
         for scope in plan.scope_numbers:
             free = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, plan.blocks_of(scope))
@@ -269,7 +278,7 @@ class WaitInspection(Component):
             index = free[0]
             yield index, self._for_own_share(index, now)
             for node in missing:
-                wait = self._wait_rules.for_share(node, index)
+                wait = self._for_share(node, index, now)
                 is_running = now < wait.ends_at
                 if is_running and any(node in self._arbitration.missing_claimants(other, now) for other in free):
                     yield index, wait
@@ -282,6 +291,15 @@ class WaitInspection(Component):
                 for scope in self._leases.plan.scopes_in(index):
                     by_scope.setdefault(scope, []).append(index)
         return by_scope
+
+    def _for_share(self, node: NodeIdentity, index: BlockIndex, now: float) -> Wait:
+        """Return the wait for a lost server's share, which ends early if that server has long been silent."""
+        wait = self._wait_rules.for_share(node, index)
+        peer = self._peers.get(node)
+        is_unmet = any(row.node == node for row in self._wait_rules.unmet_with_leases(index, now))
+        if peer is None or not peer.is_down or is_unmet:
+            return wait
+        return Wait(wait.reason, self._arbitration.arbitrates_until(peer, index))
 
     def _for_own_share(self, index: BlockIndex, now: float) -> Wait:
         """Return the wait before this node may claim a block even of its own share, and so any block of that scope."""

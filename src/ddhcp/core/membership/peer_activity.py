@@ -46,6 +46,7 @@ class PeerActivity(Component):
         if known is not None and known.is_down:
             self._partners.on_return(known)
         peer = self._peers.note_message(source, node_id, received_at)
+        self._times.mesh.on_heard(peer)
         if home is not peer.home:
             self._peers.set_home(peer, home)
         if not peer.is_up:

@@ -21,6 +21,8 @@ from ..records import StoredPeer
 from ..safeguards import Safeguard
 from ..state.blocks import ZERO_ID
 from ..state.component import Component, State
+from ..state.ledger_encoding import read_seconds, write_seconds
+from ..state.mesh_terms import silence_s
 from .failure_detection import FailureDetector
 from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S
 
@@ -42,7 +44,7 @@ class PersistedPeers(Component):
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
         self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # by peer: ``_state_of`` at the last write
         self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
-        self._new: dict[NodeIdentity, None] = {}  # the peers that await their first write
+        self._new: dict[NodeIdentity, None] = {}  # the peers that await their first write, or have other terms
         self._save_new_at = math.inf
         self._saved_at = LONG_AGO
         self._save_all_at = LONG_AGO
@@ -69,7 +71,7 @@ class PersistedPeers(Component):
             self._context.effects.append(ForgetPeer(row.address))
             return
         self._rows[row.address] = row.known_until
-        self._peers.assume_active(row.address, row.node_id, min(row.known_until, now + self._silence_s))
+        self._peers.assume_active(row.address, row.node_id, now)
         peer = self._peers.get(row.address)
         if peer is not None:
             self._restore_state(peer, row, now)
@@ -79,6 +81,7 @@ class PersistedPeers(Component):
         peer.node_id = row.node_id  # replica sets are restored first, and know only the address
         peer.capabilities = row.capabilities
         peer.sequence = row.sequence
+        peer.terms = read_seconds(row.terms)
         if row.locator:
             self._context.transport.learn(row.address, row.node_id, row.locator, LONG_AGO)
         if row.silent_s:
@@ -87,6 +90,7 @@ class PersistedPeers(Component):
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
         self._partners.restore(peer, row, now)
+        peer.awaited_until = min(row.known_until, now + silence_s(self._context, peer))
         is_stopped = self._partners.is_stopped(peer)
         if row.partner_address and (peer.is_down or is_stopped):
             peer.is_unreachable = True
@@ -149,12 +153,18 @@ class PersistedPeers(Component):
         """Schedule a new peer to be persisted, even a stopping one, which may restart beyond a partition."""
         if peer.address in self._rows:
             self.changed(peer, now)
-        elif peer.address not in self._new and self._context.has(Safeguard.CLAIM_MEMORY):
+        else:
+            self._save_soon(peer, now)
+
+    def _save_soon(self, peer: Peer, now: float) -> None:
+        if peer.address not in self._new and self._context.has(Safeguard.CLAIM_MEMORY):
             self._new[peer.address] = None
             self._save_new_at = min(self._save_new_at, max(now + SAVE_AFTER_S, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
         """Do the periodic writes that are due."""
+        while self._times.mesh.unsaved:
+            self._save_soon(self._times.mesh.unsaved.pop(), now)
         if self._peers.partners:
             self.save_partners(now, step_s=self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
         if now >= self._save_new_at:
@@ -167,7 +177,9 @@ class PersistedPeers(Component):
         self._new = {}
         self._save_new_at = math.inf
         for address in new:
-            if len(self._rows) >= MAX_ROWS:
+            if address in self._rows and (peer := self._peers.get(address)) is not None:
+                self._write(peer, peer.gone_at if peer.is_down else self._active_until(peer), now)
+            elif len(self._rows) >= MAX_ROWS:
                 self._context.count("swarm.peers_not_remembered")
             else:
                 self._extend_row(address, now)
@@ -195,10 +207,13 @@ class PersistedPeers(Component):
         peer = self._peers.get(address)
         if peer is None or not peer.is_ddhcp or peer.is_down:
             return
-        # The peer may have run until its next message was due. Add its leases, and the time to the next write.
-        until = peer.heard_at + peer.expected_s + (1 + WRITTEN_EVERY) * self._silence_s
+        until = self._active_until(peer)
         if until > self._rows.get(address, LONG_AGO):
             self._write(peer, until, now)
+
+    def _active_until(self, peer: Peer) -> float:
+        """Return when a peer's next message is due, plus the time of its leases and the time to the next write."""
+        return peer.heard_at + peer.expected_s + silence_s(self._context, peer) + WRITTEN_EVERY * self._silence_s
 
     def _write(self, peer: Peer, until: float, now: float) -> None:
         self._rows[peer.address] = until
@@ -221,6 +236,7 @@ class PersistedPeers(Component):
             has_resigned=self._partners.has_left_share(peer),
             retired_at=self._peers.retired.get(peer.address),
             takeover_rank=peer.takeover_rank,
+            terms=write_seconds(peer.terms) if peer.terms and not peer.partner_address else b"",
         )
 
 

@@ -28,7 +28,15 @@ from ..ipv6.prefix import Prefix
 from ..ipv6.slots import tag_of
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
-from .subnet_list import SubnetList, default_lease_differences, differences, likely_served, shorter_lease_s, summarise
+from .subnet_list import (
+    SubnetList,
+    default_lease_differences,
+    differences,
+    has_longer_leases,
+    likely_served,
+    shorter_lease_s,
+    summarise,
+)
 
 RETRY_S: Final = 1.0  # before a request is repeated; doubles each time
 MAX_RETRY_S: Final = 60.0
@@ -95,7 +103,10 @@ class SubnetExchange(Component):
                 must_confirm = has_grown or bool(peer.partner_address) or len(self._peers) <= FEW_PEERS
                 if must_confirm and peer.confirmed is None:  # otherwise the peer has seen an even older pool
                     self._peers.set_confirmed(peer, before.pool)
+                was_ahead = peer.has_longer_leases
                 self._update_peer(peer, now)
+                if was_ahead and not peer.has_longer_leases:
+                    peer.terms = {}  # the peer was edited first, so it has this node's new terms even if it is silent
         return True
 
     def _build_own_list(self, inputs: _Inputs) -> SubnetList:
@@ -117,6 +128,7 @@ class SubnetExchange(Component):
             peer.pool, peer.served = implied_subnets(message, self._context.pool)
             peer.subnets_digest = b""
             peer.differences = ()
+            peer.has_longer_leases = True
         if not has_subnets(peer) or peer.has_left:
             self._requests.pop(peer.address, None)
             self._peers.set_confirmed(peer, None)
@@ -184,6 +196,7 @@ class SubnetExchange(Component):
         """Update a peer from its subnet list, and request what is still missing."""
         theirs = self._lists.get(peer.subnets_digest)
         peer.pool = theirs.pool if theirs is not None else None
+        peer.has_longer_leases = theirs is None or has_longer_leases(self._own, theirs)
         if not self._requests and not self._warn_at:
             self._due_at = math.inf
         if theirs is not None:

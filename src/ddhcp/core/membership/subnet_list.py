@@ -225,6 +225,16 @@ def shorter_lease_s(ours: SubnetList, theirs: SubnetList) -> int:
     return min(shorter, default=NEVER)
 
 
+def has_longer_leases(ours: SubnetList, theirs: SubnetList) -> bool:
+    """Return whether a peer has a longer default lease time for addresses that both nodes have."""
+    if ours.digest == theirs.digest:
+        return False
+    here = {_network(entry): entry.lease_time_s for entry in ours.entries if entry.lease_time_s}
+    shortest_s = min(here.values(), default=0)  # for a network that only overlaps those here
+    common = [other for other in theirs.entries if _network(other) in here or ours.pool.overlaps(*_span(other))]
+    return any(other.lease_time_s > here.get(_network(other), shortest_s) for other in common)
+
+
 def _lease_time_difference(own: SubnetEntry, other: SubnetEntry) -> Iterator[str]:
     if own.lease_time_s and other.lease_time_s and own.lease_time_s != other.lease_time_s:
         yield f"{_network(own)} has another lease-time ({own.lease_time_s} s here, {other.lease_time_s} s there)"

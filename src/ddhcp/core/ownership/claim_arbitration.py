@@ -41,6 +41,7 @@ from ..safeguards import Safeguard
 from ..state.blocks import ZERO_ID, Block
 from ..state.component import Component, State
 from ..state.lease import SELF
+from ..state.mesh_terms import silence_s
 from ..state.peers import Peers
 
 ARBITERS: Final = 2  # per block, possibly including the claimant
@@ -115,23 +116,25 @@ class ClaimArbitration(Component):
         """Return whether a peer may be a ddhcp node that claims blocks, possibly beyond a partition."""
         # A partner that has shut down may restart unheard. It counts unless it has handed its share over.
         is_running = (not peer.has_left or bool(peer.partner_address)) and not self._partners.has_left_share(peer)
-        return is_running and Peers.may_be_ddhcp(peer, now) and Peers.active_until(peer, self._context.silence_s) > now
+        active_until = Peers.active_until(peer, silence_s(self._context, peer))
+        return is_running and Peers.may_be_ddhcp(peer, now) and active_until > now
 
     def _may_arbitrate(self, address: NodeIdentity, index: BlockIndex, now: float) -> bool:
-        """Return whether a node may arbitrate claims on an address block.
-
-        An unreachable peer stops counting once other nodes need no longer stay out of its blocks in that subnet.
-        """
+        """Return whether a node may arbitrate claims on an address block."""
         peer = self._peers.get(address)
         if peer is None or not self._may_be_active(peer, now):
             return address == self._context.address  # this node always counts
-        if peer.is_down and now >= self._waits.for_share(peer.address, index).ends_at:
-            return False  # the peer's leases have ended
-        if not peer.is_unreachable:
-            return True
-        alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
-        lease_s = self._times.longest_of_s(address, index, alive_at)
-        return now < alive_at + self._context.exclusion_s(lease_s)
+        return not (peer.is_down or peer.is_unreachable) or now < self.arbitrates_until(peer, index)
+
+    def arbitrates_until(self, peer: Peer, index: BlockIndex) -> float:
+        """Return until when the claim of a block may need the consent of a peer that stays silent."""
+        ends = [Peers.active_until(peer, silence_s(self._context, peer))]
+        if peer.is_down:  # until its leases have ended
+            ends.append(self._waits.for_share(peer.address, index).ends_at)
+        if peer.is_unreachable:  # until other nodes need no longer stay out of its blocks in that subnet
+            alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
+            ends.append(alive_at + self._context.exclusion_s(self._times.longest_of_s(peer.address, index, alive_at)))
+        return min(ends)
 
     def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
@@ -222,11 +225,11 @@ class ClaimArbitration(Component):
         return is_refused or not self._waits.knows_own_share(index, now)
 
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
-        """Return the partners that cannot be reached, and whose consent the claim of a free block needs."""
+        """Return the unreachable partners and the nodes that are down, whose consent a free block's claim needs."""
         if not self._requires_consent or self.may_claim_alone(index, now):
             return []
         required = self._required_peers(index, now)
-        return [peer for peer in required if peer.partner_address and (peer.is_unreachable or peer.is_down)]
+        return [peer for peer in required if peer.is_down or (peer.partner_address and peer.is_unreachable)]
 
     def missing_claimants(self, index: BlockIndex, now: float) -> list[NodeIdentity]:
         """Return the missing servers that keep this node from claiming a free block.

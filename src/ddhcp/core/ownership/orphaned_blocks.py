@@ -22,13 +22,15 @@ from ..compat.classic import classic_refresh_s
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
+from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
-from ..state.blocks import DRIFT, TRANSIT_S, Block, BlockEvent, BlockState
+from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, Block, BlockEvent, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
 from ..state.lease import TAKEN
 from ..state.leases import SHORTEST_GRANT_S
+from ..state.mesh_terms import longest_term_s
 from ..state.peers import MISSING_AFTER, Peers
 from ..state.timers import Timers
 from .block_claiming import BlockClaimer
@@ -93,8 +95,18 @@ class Orphans(Component):
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
         refresh_s = classic_refresh_s(block.timeout_s)
-        beyond_claim_s = self._context.longest_lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
+        lease_s = min(LONGEST_GRANT_S, self._owners_lease_s(block, self._context.longest_lease_s))
+        beyond_claim_s = lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
         return block.claim_expires_at + (max(0.0, beyond_claim_s) if self._context.has(Safeguard.QUARANTINE) else 0.0)
+
+    def _owners_lease_s(self, block: Block, assumed_s: int) -> int:
+        """Return the longest lease that a block's owner can have granted; ``assumed_s`` if its terms are unknown."""
+        owner = self._peers.get(block.owner_address)
+        if owner is None or not longest_term_s(owner):
+            return assumed_s
+        term_s = self._times.longest_of_s(owner.address, block.index, owner.heard_at)
+        # The longest claim may stand for longer leases, under a lease time that was lowered since.
+        return max(term_s, assumed_s) if block.timeout_s == MAX_TIMEOUT_S and not block.is_relayed else term_s
 
     def active_until(self, block: Block, now: float) -> float:
         """Return until when a block's owner may go on allocating on the other side of a partition; 0 if it cannot."""
@@ -103,9 +115,8 @@ class Orphans(Component):
             return 0.0
         if not self.may_still_own(block):
             return 0.0
-        claim_lifetime_s = self._context.exclusion_s(
-            max(self._context.longest_lease_s, self._times.longest_s(block.index))
-        )
+        lease_s = max(self._context.longest_lease_s, self._times.longest_s(block.index))
+        claim_lifetime_s = self._context.exclusion_s(self._owners_lease_s(block, lease_s))
         until = Peers.active_until(owner, claim_lifetime_s)
         if owner.heard_at == LONG_AGO:  # known only from the store or a third node
             return until

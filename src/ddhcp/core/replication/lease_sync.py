@@ -237,6 +237,13 @@ class Channels(Component):
             channel.sent_at = LONG_AGO  # makes the heartbeat due
             self._schedule(channel, now)
 
+    def probe(self, peer: Peer, now: float) -> None:
+        """Have a peer acknowledge a segment, unless one is under way or the peer is probed anyway."""
+        channel = self.to(peer, now)
+        if not channel.in_flight and not channel.updates and not peer.is_unreachable:
+            self._send_segment(channel, [], now)
+            self._schedule(channel, now)
+
     def send_ledger(self, now: float) -> None:
         """Have the ledger sent to the peers that lack its present version."""
         for channel in self._channels.values():

@@ -13,6 +13,7 @@ from .demand import Demand
 from .failover_times import FailoverTimes
 from .leases import LeaseTable
 from .ledger import Ledger
+from .mesh_terms import silence_s
 from .narrow_peers import NarrowPeers
 from .other_sizes import OtherSizes
 from .peers import Peers
@@ -28,7 +29,7 @@ class State:
         context = self.context = Context(config, rng)
         self.table = BlockTable(context.pool)  # who claims which block
         self.leases = LeaseTable(AddressPlan(context.pool, config.policy))
-        self.peers = Peers(lambda: context.silence_s)
+        self.peers = Peers(lambda peer: silence_s(context, peer))
         self.replica_sets = ReplicaSets(context, self.leases, self.peers)  # which nodes store each block's leases
         # Translation for peers of version 0.4.
         self.narrow = NarrowPeers(context, self.table, self.peers, self.replica_sets)

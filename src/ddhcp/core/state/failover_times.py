@@ -4,8 +4,8 @@ A server's *terms* are its lease times and its lead time (``terms.py``). The *wa
 leases may run that no other server knows. Example: with a lead time of five minutes, a lost partner's free addresses
 are withheld for about five minutes, or for a whole lease time if that partner may have served alone.
 
-A *row* has the terms of one server's store (``ledger.py``). Only partners send rows, so for the nodes of a mesh this
-node assumes the highest terms that it has seen. A *scope* is a subnet, a class's ranges in a subnet, or an IPv6 pool.
+A *row* has the terms of one server's store (``ledger.py``). Only partners send rows; ``mesh_terms.py`` has those of
+the nodes of a mesh. A *scope* is a subnet, a class's ranges in a subnet, or an IPv6 pool.
 
 There are four kinds of term: the ``LEAD`` time, the ``DEFAULT`` lease time, the ``LONGEST`` dynamic lease, and
 ``STORED``, the longest lease including those of reservations. This node keeps four sets of terms:
@@ -19,9 +19,7 @@ There are four kinds of term: the ``LEAD`` time, the ``DEFAULT`` lease time, the
 from __future__ import annotations
 
 import math
-from collections import deque
 from collections.abc import Iterable
-from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..identity.peer import Peer
@@ -32,6 +30,7 @@ from .context import Context
 from .lease import HELD, Lease
 from .leases import LeaseTable
 from .ledger import Ledger, Loss, Row
+from .mesh_terms import MeshTerms
 from .peers import Peers
 from .replica_sets import ReplicaSets
 from .terms import (
@@ -48,8 +47,6 @@ from .terms import (
     with_kind,
     with_margin_s,
 )
-
-MAX_EDITS: Final = 16  # changes of the terms that are remembered for the timers of silent mesh nodes
 
 
 def _own_time_s(host: Reservation) -> int:
@@ -76,7 +73,8 @@ class FailoverTimes:
         self.assumed = Terms({})
         self.assumes_former = False  # ``assumed`` includes terms that this node has lowered since
         self._longer_terms: dict[Address, int] = {}  # of the bindings whose term exceeds the configured one
-        self._edits: deque[tuple[float, Seconds]] = deque(maxlen=MAX_EDITS)  # until when this node had which terms
+        self._edited_at = LONG_AGO  # the last change of this node's terms
+        self.mesh = MeshTerms(peers, sets)
 
     # --- the wait ---------------------------------------------------------------------------------
 
@@ -153,11 +151,16 @@ class FailoverTimes:
         is_up_to_date = row.is_partner or row.is_replaced or not self._ledger.is_witness(row)
         return [row.terms] if is_up_to_date else [row.terms, self.assumed]
 
+    def row_of(self, node: NodeIdentity) -> Row | None:
+        """Return the row with the terms that a server had last; None if they are unknown."""
+        peer = self._peers.get(node)
+        return self._ledger.present(node) or (None if peer is None else self.mesh.row_of(peer))
+
     def longest_of_s(self, node: NodeIdentity, index: BlockIndex, at: float) -> int:
         """Return the longest term under which a server's leases in a block can still run at ``at``."""
         keys = self._keys_in(LONGEST, index)
         lost = self._ledger.lost_stores(node)
-        rows = [self._ledger.present(node), *[x for x in lost if at < self.leases_end_at(x, index, x.lost_at())]]
+        rows = [self.row_of(node), *[x for x in lost if at < self.leases_end_at(x, index, x.lost_at())]]
         return max([terms.longest_s(key, at) for row in rows for terms in self._terms_of(row) for key in keys])
 
     def timer_term_s(self, missing: Peer, index: BlockIndex | None) -> int:
@@ -170,8 +173,7 @@ class FailoverTimes:
         row = self._ledger.present(missing.address)
         if row is not None and DEFAULT in row.terms.seconds:
             return row.terms.seconds
-        since_heard = [seconds for until, seconds in self._edits if LONG_AGO < missing.heard_at < until]
-        return since_heard[0] if since_heard else self._configured.seconds
+        return missing.terms or self._configured.seconds
 
     # --- this node's terms ------------------------------------------------------------------------
 
@@ -194,6 +196,7 @@ class FailoverTimes:
         A joining server does not serve yet, so its default settings never become its terms.
         """
         self.assumed.include(self._assumable(), now)
+        self._update_mesh()
         self._ledger.needs_review = True
         terms = self._ledger.own.terms
         before = terms.seconds
@@ -207,8 +210,12 @@ class FailoverTimes:
         self._ledger.own.revision += 1
         self._ledger.note_changed()
         self.assumes_former = self.assumes_former or is_lowered
-        if before:
-            self._edits.append((now, before))
+        self._edited_at = now
+
+    def _update_mesh(self) -> None:
+        """Assume the highest terms for the mesh nodes that are heard, but let their timers follow the configuration."""
+        defaults = {key: x for key, x in self._configured.seconds.items() if key == with_kind(key, DEFAULT)}
+        self.mesh.follow(self.assumed.seconds | defaults)
 
     def _assumable(self) -> Terms:
         """Return the configured terms without ``STORED``, which only a server itself can promise."""
@@ -248,6 +255,8 @@ class FailoverTimes:
         self.assumed = Terms(self._assumable().seconds | {LEAD: self.assumed.seconds[LEAD]})
         self._context.longest_term_s = self._configured.seconds[LONGEST]
         self._cover_terms_of([lease.stored() for lease in longer])
+        self._update_mesh()
+        self.mesh.lower(self._edited_at)
         self._ledger.needs_review = True
         self._ledger.have_waits_changed = True
 
@@ -255,11 +264,16 @@ class FailoverTimes:
         """Return a term for an address as every partner has stored it."""
         return seconds_at(self._ledger.agreed or self._configured.seconds, self._key_at(kind, address))
 
+    def mesh_limit_s(self, address: Address) -> int:
+        """Return the longest lease of a dynamic address that the replicas in a mesh allow for."""
+        return self.mesh.limit_s(self._key_at(LONGEST, address))
+
     @property
     def lead_s(self) -> int:
         """The lead time that this node may use."""
         configured_s = self._context.config.lead_time_s
-        return min(configured_s, self._ledger.agreed.get(LEAD, configured_s))
+        agreed_s = min(configured_s, self._ledger.agreed.get(LEAD, configured_s))
+        return min(agreed_s, self.mesh.limit_s(LEAD)) if self.mesh.awaited() else agreed_s
 
     def lease_s(self, index: BlockIndex) -> int:
         """Return the default lease time in an address block."""
@@ -280,6 +294,12 @@ class FailoverTimes:
         return (subnet.profile.lease_time_s if subnet is not None else 0) or self._default_s()
 
     # --- the terms of bindings --------------------------------------------------------------------
+
+    def restore(self, leases: Iterable[StoredLease], now: float) -> None:
+        """At a start, find the lowered terms in the stored bindings. A mesh node has no other record of them."""
+        self.assume_from(leases, now)
+        if self._longer_terms and not self._peers.partners:
+            self.assumes_former = True
 
     def assume_from(self, leases: Iterable[StoredLease], now: float) -> None:
         """Assume that the nodes which tell no terms may still use those of the stored bindings."""
@@ -334,15 +354,11 @@ class FailoverTimes:
             return lease.term_s
         if any(peer.is_unreachable and not peer.is_down for peer in self._peers.partners.values()):
             return lease.term_s  # that partner may still have a reservation with the longer time
-        if not self._peers.partners and not all(map(self.has_same_times, self._replica_sets.at(lease.address).peers)):
+        if not self._peers.partners and any(x.has_longer_leases for x in self._replica_sets.at(lease.address).peers):
             return lease.term_s  # a mesh node may still renew for the longer time
         index = self._context.pool.index_of(lease.address)
         nodes = [self._ledger.own.node, *self._peers.partners]
         return max([term_s, *[self.longest_of_s(node, index, renewed_at) for node in nodes]])
-
-    def has_same_times(self, peer: Peer) -> bool:
-        """Return whether a peer that tells no terms has this node's lease times, by the digest of its subnets."""
-        return peer.subnets_digest == self._context.subnets_digest
 
     # --- keys -------------------------------------------------------------------------------------
 

@@ -62,7 +62,7 @@ def write_ledger(ledger: Ledger, holder: NodeIdentity, now: float, hosts_known_a
         reserved = [_RESERVED.pack(address, at - now) for address, at in recent]
     parts = [
         _counted([_write_row(row, holder, row_ids, now) for row in rows]),
-        _write_seconds(ledger.agreed if is_for_store else {}),
+        write_seconds(ledger.agreed if is_for_store else {}),
         _counted(reserved),
         _counted([_REVISION.pack(row.revision) for row in rows]),
     ]
@@ -73,7 +73,8 @@ def _counted(items: list[bytes]) -> bytes:
     return _COUNT.pack(len(items)) + b"".join(items)
 
 
-def _write_seconds(seconds: Seconds) -> bytes:
+def write_seconds(seconds: Seconds) -> bytes:
+    """Encode one server's terms."""
     return _counted([_TERM.pack(key.to_bytes(_KEY_SIZE, "big"), value) for key, value in seconds.items()])
 
 
@@ -100,7 +101,7 @@ def _write_row(row: Row, holder: NodeIdentity, row_ids: set[bytes], now: float) 
         for key, (seconds, ends_at) in row.terms.former.items()
         if ends_at > now
     ]
-    return head + _counted(sorted(row.witnesses & row_ids)) + _write_seconds(row.terms.seconds) + _counted(former)
+    return head + _counted(sorted(row.witnesses & row_ids)) + write_seconds(row.terms.seconds) + _counted(former)
 
 
 def read_ledger(data: bytes, reader: NodeIdentity, now: float) -> Ledger | None:
@@ -111,6 +112,14 @@ def read_ledger(data: bytes, reader: NodeIdentity, now: float) -> Ledger | None:
         return _Reader(plain, reader, now).ledger() if stream.eof else None
     except (zlib.error, struct.error, ValueError):
         return None
+
+
+def read_seconds(data: bytes) -> Seconds:
+    """Decode the result of :func:`write_seconds`. Damaged data gives no terms."""
+    try:
+        return _Reader(data, SELF, 0.0).seconds()
+    except struct.error:
+        return {}
 
 
 class _Reader:
@@ -160,12 +169,12 @@ class _Reader:
         row.hosts_digest = hosts_digest
         row.hosts_known_at = self._instant(hosts_s)
         row.witnesses = {witness[0] for witness in self._many(_WITNESS)}
-        row.terms.seconds = self._seconds()
+        row.terms.seconds = self.seconds()
         for key, seconds, ends_s in self._many(_FORMER_TERM):
             row.terms.former[int.from_bytes(key, "big")] = seconds, self._instant(ends_s)
         return row
 
-    def _seconds(self) -> Seconds:
+    def seconds(self) -> Seconds:
         return {int.from_bytes(key, "big"): seconds for key, seconds in self._many(_TERM)}
 
     def _instant(self, offset_s: float) -> float:

@@ -32,10 +32,10 @@ ROUNDING_S = 1e-3  # margin for floating-point error
 
 
 class Peers:
-    """The known peers by source address. ``claim_lifetime_s`` returns how long a silent peer may still have leases."""
+    """The known peers by source address. ``silence_s`` returns how long a silent peer may still have leases."""
 
-    def __init__(self, claim_lifetime_s: Callable[[], float] = lambda: KNOWN_FOR_S) -> None:
-        self._silence_s = claim_lifetime_s
+    def __init__(self, silence_s: Callable[[Peer], float] = lambda _: KNOWN_FOR_S) -> None:
+        self._silence_s = silence_s
         self._peers: dict[NodeIdentity, Peer] = {}
         self._ring_joiners: dict[NodeIdentity, Peer] = {}  # peers to be added to the hash ring
         self._next_ring_expiry = math.inf  # lower bound for the next removal from the ring
@@ -203,7 +203,7 @@ class Peers:
 
     def _ring_expiry(self, peer: Peer) -> float:
         """Return when a peer leaves the hash ring if it stays silent."""
-        known_s = max(KNOWN_FOR_S, self._silence_s())
+        known_s = max(KNOWN_FOR_S, self._silence_s(peer))
         heard_at = max(peer.heard_at, peer.awaited_since)  # a peer from the store counts as heard at this node's start
         return max(peer.claimed_until, peer.awaited_until, heard_at + known_s)
 
@@ -227,8 +227,7 @@ class Peers:
         return has_any_left
 
     def _running_ddhcp(self, now: float) -> list[Peer]:
-        silence_s = self._silence_s()
-        return [peer for peer in self._peers.values() if peer.is_ddhcp and self.active_until(peer, silence_s) > now]
+        return [peer for peer in self if peer.is_ddhcp and self.active_until(peer, self._silence_s(peer)) > now]
 
     def mark_identified(self, peer: Peer) -> None:
         """Record that a peer runs ddhcp, correcting an earlier assumption that it is classic (ddhcpd)."""

@@ -162,6 +162,8 @@ def edit_warning(node: Node, effects: Effects, silent: Container[str | None], no
         sentences += _new_ranges(node, effects.added, now)
     if absent and effects.raises_times:
         sentences.append(_raised_times(absent))
+    if effects.raises_times:
+        sentences += _raised_times_in_mesh(node, silent, now)
     if absent and (effects.changes_prefix_length or effects.ends_reservation):
         missed = "length of prefixes" if effects.changes_prefix_length else "reservations"
         sentences.append(
@@ -239,6 +241,13 @@ def _raised_times(absent: list[ReplicaPeerView]) -> str:
         return text
     lines = " and ".join(f"`{Remedy(commands.RETIRE, label(peer))}`" for peer in absent)
     return f"{text} If it will never return, run {lines}; the longer time then applies from each next renewal."
+
+
+def _raised_times_in_mesh(node: Node, silent: Container[str | None], now: float) -> Iterator[str]:
+    """Warn if a missing mesh node shares leases with this one, and so delays a longer lease time."""
+    replicas = [peer for peer in node.inspect.redundancy(now).peers if not peer.is_partner]
+    if absent := [peer for peer in replicas if peer.state != "up" or address_text(peer.address) in silent]:
+        yield f"Lease and lead times stay as they were until {labels(absent)} is back or declared down."
 
 
 def _free_at_stopped_partners(

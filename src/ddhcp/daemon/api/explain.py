@@ -95,7 +95,7 @@ _LENGTH_REASONS = {
     lease_time.RESERVATION_PENDING: "until the client's reserved address is available",
     lease_time.NOT_RESERVED: "since the host's longer time is only for its reserved address",
     lease_time.TAKEN_OVER: "since a partner that does not hear this server has taken over",
-    lease_time.PARTNER_LEASE_TIME: "since a partner that takes over would not wait for the longer lease time",
+    lease_time.PARTNER_LEASE_TIME: "since a server that takes over would not wait for the longer lease time",
     lease_time.PREFIX_LIFETIME: "the remaining lifetime of the IPv6 prefix",
     lease_time.FEW_ADDRESSES: "since a first lease is short while few addresses are free",
     lease_time.OLDER_NODES: "the most that is safe beside ddhcpd or a ddhcp before version 0.3",

@@ -1,0 +1,98 @@
+"""The lease times and lead time (*terms*) of mesh nodes, which send no ledger (``model/terms.pml``).
+
+The nodes of a mesh have the same settings. So a peer counts as having the terms that this node had when it last heard
+that peer, and an edit changes no wait for a dead node. In return, this node uses higher terms only once it has heard
+each node with which it shares leases, or that node is down.
+
+Example: B is cut off, and the lease time is then raised from an hour to a week on all nodes. If B fails, the others
+wait an hour. That is enough, because B has not heard them since the edit, and still grants an hour.
+"""
+
+from __future__ import annotations
+
+from ..compat.capabilities import keeps_mesh_terms
+from ..config import NEVER
+from ..identity.peer import Peer
+from .context import Context
+from .ledger import Row
+from .peers import Peers
+from .replica_sets import ReplicaSets
+from .terms import DEFAULT, LONGEST, Seconds, lowest, seconds_at
+
+
+def longest_term_s(peer: Peer) -> int:
+    """Return a mesh node's longest dynamic lease; 0 if it is unknown to which terms that node keeps."""
+    return peer.terms.get(LONGEST, 0) if keeps_mesh_terms(peer) else 0
+
+
+def silence_s(context: Context, peer: Peer) -> int:
+    """Return for how long a silent peer may still have leases in any subnet."""
+    return context.exclusion_s(longest_term_s(peer) or context.longest_term_s)
+
+
+def _is_below(one: Seconds, other: Seconds) -> bool:
+    """Return whether any term is lower in ``one``."""
+    return any(seconds_at(one, key) < term_s for key, term_s in other.items())
+
+
+class MeshTerms:
+    """Keeps ``Peer.terms``, and finds the replicas that limit this node's terms."""
+
+    def __init__(self, peers: Peers, sets: ReplicaSets) -> None:
+        self._peers = peers
+        self._replica_sets = sets
+        self._current: Seconds = {}  # of a peer that is heard now; empty until this node serves clients
+        self._awaited: list[Peer] = []  # may include peers that have since been heard or declared down
+        self.unsaved: list[Peer] = []  # whose terms have changed
+
+    def follow(self, seconds: Seconds) -> None:
+        """Set the terms of the peers that are heard from now on."""
+        if seconds != self._current:  # the peers that have been heard share this object
+            self._current = seconds
+        for peer in self._peers:
+            if not peer.terms:
+                self.on_heard(peer)
+        self._awaited = [peer for peer in self._peers if self._is_awaited(peer) and _is_below(peer.terms, seconds)]
+
+    def on_heard(self, peer: Peer) -> None:
+        """Assume that a peer has this node's present terms."""
+        if peer.terms is not self._current:
+            self._set(peer, self._current)
+
+    def lower(self, edited_at: float) -> None:
+        """Lower the terms of the peers that have shown no longer leases since this node's edit, or were edited first.
+
+        A subnet list has only default lease times, so a silent peer may still have a class with a longer one.
+        """
+        for peer in self._peers:
+            was_edited = seconds_at(peer.terms, DEFAULT) > seconds_at(self._current, DEFAULT)
+            if not peer.has_longer_leases and (was_edited or peer.heard_at >= edited_at):
+                seconds = lowest(peer.terms, self._current)
+                self._set(peer, self._current if seconds == self._current else seconds)
+
+    def _set(self, peer: Peer, seconds: Seconds) -> None:
+        if peer.capabilities and not peer.partner_address and peer.terms != seconds:
+            self.unsaved.append(peer)
+        peer.terms = seconds
+
+    def row_of(self, peer: Peer) -> Row | None:
+        """Return a ledger row with a mesh node's terms; None if they are unknown."""
+        if not longest_term_s(peer):
+            return None
+        row = Row(b"", peer.address)
+        row.terms.seconds = peer.terms
+        return row
+
+    def awaited(self) -> list[Peer]:
+        """Return the replicas that this node must hear before it uses its higher terms."""
+        if self._awaited:
+            self._awaited = [peer for peer in self._awaited if self._is_awaited(peer)]
+        return self._awaited
+
+    def _is_awaited(self, peer: Peer) -> bool:
+        is_unheard = peer.terms is not self._current
+        return is_unheard and not peer.partner_address and bool(self._replica_sets.shared_with(peer.address))
+
+    def limit_s(self, key: int) -> int:
+        """Return the highest value of a term that all replicas allow for; ``NEVER`` if none is awaited."""
+        return min([seconds_at(peer.terms, key) or NEVER for peer in self.awaited()], default=NEVER)

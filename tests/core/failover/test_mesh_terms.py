@@ -1,0 +1,220 @@
+"""An edit of the lease time changes no wait for a dead mesh node, and a cut-off node keeps to its former lease time."""
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import Node
+from ddhcp.core import events as e
+from ddhcp.core.membership.subnet_exchange import FEW_PEERS
+from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
+from ddhcp.core.pool import Pool
+from ddhcp.swarm.constants import CAN_ECONOMISE
+from support.virtual_mesh import MESH, VirtualMesh
+
+SHORT_S = 300
+WEEK_S = 7 * 86400
+TIMER_S = 2 * SHORT_S + 100
+SIZE = 61
+RAISES = {
+    "default": {"lease_time_s": WEEK_S},
+    "class": {
+        "policy": Policy(classes=(ClientClass("all", mac_prefixes=(b"\2",), profile=Profile(lease_time_s=WEEK_S)),))
+    },
+}
+
+
+def lived_in(nodes=3, lease_s=SHORT_S, prefix_len=26):
+    mesh = VirtualMesh(nodes, replace(MESH, pool=Pool(0x0A000000, prefix_len, 4), lease_time_s=lease_s))
+    mesh.arrive(*[0] * 8)
+    mesh.live(30)
+    return mesh
+
+
+def running(mesh):
+    return [node for node in range(len(mesh.nodes)) if node not in mesh.stopped]
+
+
+def reload(mesh, nodes=None, **settings):
+    for node in nodes or running(mesh):
+        mesh.feed(node, e.Reconfigure(replace(mesh.nodes[node].config, **settings)))
+    mesh.run_for(2)
+
+
+def restart(mesh, nodes=None, **settings):
+    for node in nodes or running(mesh):
+        mesh.nodes[node] = Node(replace(mesh.nodes[node].config, **settings), mesh.rng)
+        mesh.restart(node)
+        mesh.run_for(10)
+
+
+def renew(mesh):
+    """Let all devices renew, and return their lease times."""
+    before = len(mesh.answers)
+    for device in mesh.devices.values():
+        device.asks_at = mesh.now
+    mesh.live(2)
+    return {answer.message.lease_time_s for answer in mesh.answers[before:]}
+
+
+def fill(mesh):
+    """Return how many newcomers get a lease. The mesh itself fails a test in which two clients get one address."""
+    mesh.devices.clear()
+    mesh.arrive(*(running(mesh) * SIZE)[:SIZE], gap_s=0)
+    mesh.live(60)
+    return len(mesh.held())
+
+
+def outwait(mesh):
+    mesh.run_for(TIMER_S + 1.4 * SHORT_S)
+
+
+@pytest.mark.parametrize(("nodes", "dead"), [(3, 1), (5, 2)])
+@pytest.mark.parametrize("edit", [reload, restart])
+@pytest.mark.parametrize("what", RAISES)
+def test_a_raise_after_a_death_withholds_no_address(what, edit, nodes, dead):
+    mesh = lived_in(nodes)
+    mesh.stopped.update(range(dead))
+    edit(mesh, **RAISES[what])
+    edit(mesh)
+    outwait(mesh)
+    assert fill(mesh) == SIZE
+
+
+@pytest.mark.parametrize("edited", [[0], [0, 1, 2]])
+@pytest.mark.parametrize("edit", [reload, restart])
+@pytest.mark.parametrize("what", RAISES)
+def test_a_node_that_is_edited_while_cut_off_grants_what_the_others_wait_for(what, edit, edited):
+    mesh = lived_in()
+    mesh.split(0)
+    edit(mesh, edited, **RAISES[what])
+    mesh.arrive(*[0] * 6)
+    mesh.live(20)
+    assert renew(mesh) == {SHORT_S}
+    mesh.stopped.add(0)
+    outwait(mesh)
+    assert fill(mesh) == SIZE
+
+
+@pytest.mark.parametrize("what", RAISES)
+def test_a_renewal_that_lengthens_a_lease_needs_a_replica(what):
+    mesh = lived_in(lease_s=2 * MESH.lead_time_s)
+    reload(mesh, [0], **RAISES[what])
+    mesh.split(0)
+    assert renew(mesh) == {MESH.lead_time_s}
+    mesh.split()
+    mesh.live(60)
+    assert renew(mesh) == {WEEK_S}
+
+
+@pytest.mark.parametrize("nodes", [3, FEW_PEERS + 2])
+@pytest.mark.parametrize("what", RAISES)
+def test_a_raise_applies_at_once_while_the_replicas_answer(what, nodes):
+    mesh = lived_in(nodes, prefix_len=22)
+    reload(mesh, [0], **RAISES[what])
+    assert renew(mesh) == {WEEK_S}
+
+
+def test_a_raise_applies_once_a_dead_replica_is_down():
+    mesh = lived_in()
+    mesh.stopped.add(1)
+    reload(mesh, lease_time_s=WEEK_S)
+    assert renew(mesh) == {SHORT_S}
+    mesh.live(TIMER_S)
+    assert renew(mesh) == {WEEK_S}
+
+
+def timer_s(mesh):
+    (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
+    return dead.ends_s
+
+
+def test_a_node_that_was_edited_first_and_dies_counts_with_its_raised_lease_time():
+    mesh = lived_in()
+    reload(mesh, [0], lease_time_s=WEEK_S)
+    mesh.stopped.add(0)
+    reload(mesh, lease_time_s=WEEK_S)
+    mesh.run_for(TIMER_S)
+    assert timer_s(mesh) > WEEK_S
+
+
+@pytest.mark.parametrize("edit", [reload, restart])
+def test_a_restart_does_not_forget_that_a_dead_node_had_the_raised_lease_time(edit):
+    mesh = lived_in()
+    edit(mesh, lease_time_s=WEEK_S)
+    mesh.run_for(10)
+    mesh.stopped.add(0)
+    restart(mesh, lease_time_s=SHORT_S)
+    assert timer_s(mesh) > WEEK_S
+
+
+@pytest.mark.parametrize("edit", [reload, restart])
+@pytest.mark.parametrize("what", RAISES)
+def test_a_lowering_does_not_open_the_share_of_a_node_that_has_leased_there_unheard(what, edit):
+    mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 26, 4), **RAISES[what]))
+    mesh.split(0)
+    mesh.arrive(*[0] * 12)
+    mesh.live(60)
+    for_a_week = {device.address for device in mesh.devices.values() if device.expires_at > mesh.now + 86400}
+    mesh.stopped.add(0)
+    edit(mesh, lease_time_s=SHORT_S, policy=Policy())
+    mesh.run_for(10 * SHORT_S)
+    assert for_a_week
+    assert 0 < fill(mesh) <= SIZE - len(for_a_week)
+
+
+def test_a_dead_node_of_version_07_may_have_used_a_raised_lease_time():
+    mesh = lived_in()
+    mesh.stopped.add(0)
+    for disk in mesh.disks[1:]:
+        row = disk.peers[mesh.addresses[0]]
+        disk.peers[row.address] = replace(row, capabilities=row.capabilities & ~CAN_ECONOMISE)
+    restart(mesh, lease_time_s=WEEK_S)
+    outwait(mesh)
+    assert fill(mesh) <= SIZE - 8
+
+
+@pytest.mark.parametrize("edit", [reload, restart])
+def test_devices_that_sleep_on_a_lowered_lease_time_withhold_only_their_own_addresses(edit):
+    mesh = lived_in(lease_s=WEEK_S)
+    edit(mesh, lease_time_s=SHORT_S)
+    mesh.run_for(SHORT_S)
+    mesh.stopped.add(0)
+    outwait(mesh)
+    assert fill(mesh) == SIZE - 8
+
+
+def add_a_subnet_to_one_node(mesh):
+    reload(mesh, [2], policy=Policy(subnets=(Subnet(Network(0x0A090000, 24)),)))
+
+
+def lose_a_node_for_long(mesh):
+    reload(mesh, lease_time_s=SHORT_S + 1)
+    mesh.stopped.add(2)
+    mesh.live(2 * TIMER_S)
+
+
+@pytest.mark.parametrize("prepare", [reload, add_a_subnet_to_one_node, lose_a_node_for_long])
+def test_an_undone_lease_time_withholds_no_address(prepare):
+    mesh = lived_in()
+    prepare(mesh)
+    reload(mesh, lease_time_s=WEEK_S)
+    reload(mesh, lease_time_s=SHORT_S)
+    mesh.stopped.add(0)
+    outwait(mesh)
+    assert fill(mesh) == SIZE
+
+
+@pytest.mark.parametrize("silent_s", [1000, 3000])
+def test_the_status_names_when_the_share_of_a_node_that_is_down_opens(silent_s):
+    mesh = lived_in(2, lease_s=2000)
+    mesh.stopped.add(0)
+    mesh.run_for(silent_s)
+    mesh.feed(1, e.DeclarePeerDown(mesh.addresses[0]))
+    waits = {wait.reason: mesh.now + wait.ends_s for wait in mesh.nodes[1].inspect.redundancy(mesh.now).waits}
+    mesh.run_until(waits["served-alone"] - 90)
+    served = fill(mesh)
+    mesh.live(int(waits["served-alone"] - 2 - mesh.now))
+    assert len(mesh.held()) == served
+    mesh.live(15)
+    assert len(mesh.held()) > served + 8
