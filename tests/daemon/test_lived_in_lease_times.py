@@ -162,6 +162,7 @@ def check_reuse(site, down_at):
     site.live_until(down_at + SHORT_S)
     waits = site.waits("renewals")
     assert waits == {POOLS[pool]: after_wait(down_at, SHORT_S) for pool in (HOME, ANNEX, NA)}
+    assert site.promised_at(EXPIRED) == near(waits[POOLS[HOME]])
     assert site.fill_at(waits[POOLS[HOME]], EXPIRED) == EXPIRED
     site.renew_all()
 

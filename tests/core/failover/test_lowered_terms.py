@@ -174,6 +174,35 @@ def test_the_wait_that_is_forecast_after_a_power_cut_leaves_out_the_known_long_l
     assert len(lan.arrive(SIZE)) == SIZE - 3
 
 
+def test_the_wait_that_is_forecast_for_the_second_of_two_dead_servers_allows_for_the_lost_copies():
+    lan = pair(4000, servers=3)
+    lan.arrive(3)
+    lan.stopped.add(0)
+    lan.kill(1)
+    lan.declare_down(0, at=2)
+    ends_at = lan.now + lan.nodes[2].inspect.forecast.takeover(lan.now).by_command_s
+    lan.declare_down(1, at=2)
+    assert lan.now + lan.nodes[2].inspect.redundancy(lan.now).takeover_s == pytest.approx(ends_at)
+
+
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_the_time_that_is_named_for_new_devices_allows_for_expired_addresses(is_declared):
+    phones = ClientClass("phones", mac_prefixes=(b"\4",), profile=Profile(lease_time_s=WEEK_S))
+    lan = pair(300, policy=Policy(classes=(phones,)))
+    lan.arrive(SIZE)
+    lan.kill(1)
+    lan.run_for(320)
+    if is_declared:
+        lan.declare_down(1, at=0)
+    (by_pool,) = lan.nodes[0].subnets.supply.waits(lan.now).values()
+    served_at = lan.now + min(by_pool.values())
+    assert served_at < lan.now + SHORT_S
+    lan.run_until(served_at - 15)
+    assert not lan.arrive(1)
+    lan.run_until(served_at + 1)
+    assert lan.arrive(1)
+
+
 def test_a_store_of_version_07_forgets_an_undone_lease_time():
     lan = pair()
     lan.arrive(10)

@@ -116,6 +116,11 @@ class Losses(Component):
             return LONG_AGO
         return self._estimate_loss(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
 
+    def lacks_copy(self, node: NodeIdentity) -> bool:
+        """Return whether a partner's replicas would count as missing too, if that partner were declared down now."""
+        row = self._ledger.present(node)
+        return row is not None and row.is_partner and not self._are_copies_available(row)
+
     def _record_loss(self, row: Row, off_since: float, now: float) -> None:
         if row.is_partner:  # after this node's clean stop, the partner was free to claim this node's blocks
             row.has_our_share = self._standing.is_back_from_stop

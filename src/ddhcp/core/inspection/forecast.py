@@ -157,19 +157,41 @@ class ForecastInspection(Component):
         is_unclaimed = index is not None and stored is None
         ends = []
         for peer in missing:
-            down_at = self._detector.down_at(peer, stored)
-            has_no_timer = down_at - now >= NEVER / 2  # a disabled timer lasts about ``NEVER`` seconds
-            if has_no_timer or self._partners.is_heard(peer, now):  # each sign of the partner restarts its timer
+            down_at = self._timer_ends_at(peer, stored, now)
+            if down_at == math.inf:
                 return math.inf
-            # The loss as the timer will record it. With two partners missing, both copies of a lease may be lost.
             alone_until = self._losses.alone_until_timer(peer.address, down_at)
-            loss = Loss(down_at, alone_until, lacks_copy=len(missing) > 1)
+            loss = Loss(down_at, alone_until, lacks_copy=self._lacks_copy([each.address for each in missing]))
             ends_at = self._times.wait_ends_at(self._ledger.present(peer.address), loss, index)
             if is_unclaimed and not self._standing.is_back_from_stop:
                 # A partner's right to unclaimed blocks ends when no claim of that partner can still run.
                 ends_at = min(ends_at, max(down_at, Peers.active_until(peer, self._context.silence_s)))
             ends.append(ends_at)
         return max(ends, default=math.inf) - now
+
+    def timed_end_s(self, lease: Lease, now: float) -> float:
+        """Return the seconds until an ended binding is over without a command; infinity if no timer helps."""
+        replicas = self._replica_sets.at(lease.address)
+        ends = [now if lease.ending.is_early else lease.expires_at]
+        ends.append(self._wait_rules.for_binding(lease, replicas).ends_at)
+        for peer in self._missing_voters(lease):
+            down_at = self._timer_ends_at(peer, replicas.index, now)
+            ends.append(down_at)
+            if not (lease.ending.is_early and self._was_silent_at_release(peer, lease.ending.released_at)):
+                loss = Loss(down_at, self._losses.alone_until_timer(peer.address, down_at))
+                ends.append(self._times.wait_ends_at(self._times.row_of(peer.address), loss, replicas.index, lease))
+        return max(ends) - now
+
+    def _timer_ends_at(self, peer: Peer, index: BlockIndex | None, now: float) -> float:
+        """Return when the timer counts a missing peer as down; infinity if no timer runs."""
+        down_at = self._detector.down_at(peer, index)
+        has_no_timer = down_at - now >= NEVER / 2  # a disabled timer lasts about ``NEVER`` seconds
+        is_restarted = self._partners.is_heard(peer, now)  # by each sign of the peer
+        return math.inf if has_no_timer or is_restarted else down_at
+
+    def _lacks_copy(self, nodes: list[NodeIdentity]) -> bool:
+        """Return whether both copies of a lease may be gone once these servers are lost."""
+        return len(nodes) > 1 or any(self._losses.lacks_copy(node) for node in nodes)
 
     def _may_allocate(self, peer: Peer, added: AddressSet) -> bool:
         """Return whether a partner may be the allocator of any of the ``added`` addresses.
@@ -206,9 +228,7 @@ class ForecastInspection(Component):
         """Return the steps until a binding has ended, and its address can go to ``host`` or to any other client."""
         address = lease.address
         replicas = self._replica_sets.at(address)
-        # The unreachable servers that may know the binding, and so must agree to its end.
-        unreachable = [peer for peer in replicas.peers if peer.is_unreachable]
-        must_agree = [peer for peer in unreachable if not self._partners.cannot_have(peer, lease, replicas)]
+        must_agree = self._missing_voters(lease)
         missing = frozenset(peer.address for peer in must_agree)
         forecast = Forecast(missing, is_bound=True, timer_s=self._timer_s(missing, replicas.index, now))
         wait = self._wait_inspection.at(address, now)
@@ -230,6 +250,12 @@ class ForecastInspection(Component):
         if awaits_stopped or self._needs_allocator(address, host, now):
             forecast |= self._until_allocator_may_lease(address, now)
         return forecast
+
+    def _missing_voters(self, lease: Lease) -> list[Peer]:
+        """Return the unreachable servers that may know a binding, and so must agree to its end."""
+        replicas = self._replica_sets.at(lease.address)
+        unreachable = [peer for peer in replicas.peers if peer.is_unreachable]
+        return [peer for peer in unreachable if not self._partners.cannot_have(peer, lease, replicas)]
 
     def _was_silent_at_release(self, peer: Peer, released_at: float) -> bool:
         """Return whether a peer was already silent at a release.
@@ -304,8 +330,8 @@ class ForecastInspection(Component):
     ) -> float:
         """Return the length of the wait if these servers are lost now, given their lease times and lead times."""
         alone_until = LONG_AGO if self._standing.state.is_confirmed else now
-        loss = Loss(now, alone_until, lacks_copy=len(nodes) > 1)
-        ends = [self._times.wait_ends_at(self._ledger.present(node), loss, index, lease) for node in nodes]
+        loss = Loss(now, alone_until, lacks_copy=self._lacks_copy(list(nodes)))
+        ends = [self._times.wait_ends_at(self._times.row_of(node), loss, index, lease) for node in nodes]
         return max([now, *ends]) - now
 
     def _missing_partners(self) -> list[Peer]:

@@ -6,7 +6,8 @@ A *scope* is the number of one pool. An address can be delayed because:
 
 * its *allocator*, the one server that may lease it, is an unreachable partner that a timer has yet to declare down,
 * a *wait* withholds it after the loss of a server, until any lease unknown here has ended,
-* its block must first be claimed, which may need a partner's consent.
+* its block must first be claimed, which may need a partner's consent,
+* its lease has ended, but a missing server may have renewed that lease. No running lease is expected to end.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..roaming.address_borrowing import is_lender
 from ..state.component import Component
-from ..state.lease import SELF
+from ..state.lease import KEPT, SELF
 from ..wiring import Components
 from .forecast import ForecastInspection
 from .room import Room, RoomInspection
@@ -114,30 +115,39 @@ class SupplyInspection(Component):
         unclaimed = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, self._leases.plan.blocks_of(scope))
         shortest_s = math.inf
         for index in [*known, *unclaimed]:
-            for address in self._examples(index, scope):
-                shortest_s = min(shortest_s, self._wait_s(address, index, now))
+            for address, bound_s in self._examples(index, scope, now):
+                shortest_s = min(shortest_s, self._wait_s(address, index, bound_s, now))
                 if shortest_s <= 0:
                     return 0.0
         return shortest_s
 
-    def _examples(self, index: BlockIndex, scope: ScopeNumber) -> Iterator[Address]:
-        """Yield one unbound address for each allocator in a block, since all of an allocator's have the same delay."""
+    def _examples(self, index: BlockIndex, scope: ScopeNumber, now: float) -> Iterator[tuple[Address, float]]:
+        """Yield a block's addresses that stand for all, each with the seconds until it has no binding.
+
+        An allocator's unbound addresses have the same delay, and so have its ended bindings of the same kind.
+        """
         leases = self._leases
         seen = set()
         for address in leases.plan.dynamic_addresses(index):
-            allocator = leases.allocator(address) if leases.has_block(index) else None
-            if allocator in seen or leases.binding(address) is not None or leases.is_excluded(address):
+            lease = leases.binding(address)
+            if lease is not None and lease.state is not KEPT:
                 continue
-            if leases.plan.scope_at(address) == scope:
-                seen.add(allocator)
-                yield address
+            allocator = leases.allocator(address) if leases.has_block(index) else None
+            kind = None if lease is None else (lease.term_s, lease.ending.is_early)
+            if (allocator, kind) in seen or leases.is_excluded(address) or leases.plan.scope_at(address) != scope:
+                continue
+            seen.add((allocator, kind))
+            if lease is None:
+                yield address, 0.0
+            elif (bound_s := self._forecast.timed_end_s(lease, now)) > 0:  # otherwise another server delays the end
+                yield address, bound_s
 
-    def _wait_s(self, address: Address, index: BlockIndex, now: float) -> float:
-        """Return the seconds until this node can lease an unbound address; infinity if time alone does not help."""
+    def _wait_s(self, address: Address, index: BlockIndex, bound_s: float, now: float) -> float:
+        """Return the seconds until this node can lease an address; infinity if time alone does not help."""
         if not self._context.link_up or self._components.arbitration.is_off_limits(index, now):
             return math.inf
-        wait = self._running_waits.at(address, now)
-        wait_s = 0.0 if wait is None else wait.ends_s
+        wait_s = max(bound_s, self._running_waits.when_free(address, now).ends_at - now)
+        is_withheld = wait_s > 0
         standing = self._components.standing
         if not standing.state.allocates:  # a partner may have carried on without this node
             wait_s = max(wait_s, standing.ends_at - now)
@@ -149,7 +159,7 @@ class SupplyInspection(Component):
             return max(wait_s, self._forecast.timed_takeover_s(index, now))
         if allocator != SELF:
             # This node takes the address over after the wait if the allocator is down. A running peer keeps it.
-            is_inherited = wait is not None and not replicas.has_live(allocator)
+            is_inherited = is_withheld and not replicas.has_live(allocator)
             return wait_s if is_inherited else math.inf
         # The address is this node's. Without a wait, only the block's state can delay it, as during synchronisation.
         authority = self._components.authority
