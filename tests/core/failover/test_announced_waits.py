@@ -290,12 +290,25 @@ def test_a_raise_counts_if_the_lost_servers_had_it_first():
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize(("later_s", "wait_s"), [(0, LEASE_S), (LEASE_S / 2, LEASE_S / 2), (LEASE_S, 900)])
+@pytest.mark.parametrize(("later_s", "wait_s"), [(0, LEASE_S), (LEASE_S / 2, 2 * 900), (LEASE_S, 900)])
 def test_a_lowered_lease_time_counts_as_the_longer_leases_run_out(later_s, wait_s):
     lan = lan_with_leases(3, replicas=2)
     lan.set_lease_time(900)
     lan.run_for(later_s)
     assert last_wait_s(after_two_losses(lan), 0) == pytest.approx(wait_s, abs=200)
+
+
+@pytest.mark.slow
+def test_the_wait_for_a_share_is_announced_to_end_when_its_server_has_been_silent_for_two_lease_times():
+    lan = lan_with_leases(3, replicas=2)
+    lan.set_lease_time(900)
+    lan.run_for(LEASE_S / 2)
+    ends_at = last_wait_s(after_two_losses(lan), 0) + lan.now
+    lan.run_until(ends_at - 100)
+    lan.arrive(130)
+    assert not lan.arrive(1)
+    lan.run_until(ends_at + 1)
+    assert len(lan.arrive(50)) == 50
 
 
 @pytest.mark.slow

@@ -348,8 +348,9 @@ def test_a_damaged_ledger_is_refused_or_read_but_raises_nothing():
     plain = zlib.decompress(node.ledger)
     assert len(read_ledger(node.ledger, node.address, 0.0).rows) == 2
     assert read_ledger(node.ledger[:-1], node.address, 0.0) is None
+    size_in_0_7 = len(plain) - 4 - 3 * 8  # without the list of revisions
     for at in range(len(plain)):
-        assert read_ledger(zlib.compress(plain[:at]), node.address, 0.0) is None
+        assert (read_ledger(zlib.compress(plain[:at]), node.address, 0.0) is None) == (at != size_in_0_7)
         found = read_ledger(zlib.compress(plain[:at] + b"\x7f\xff" + plain[at + 2 :]), node.address, 0.0)
         assert found is None or write_ledger(found, node.address, 0.0)
 
