@@ -48,6 +48,13 @@ def restart(mesh, nodes=None, **settings):
         mesh.run_for(10)
 
 
+def restart_cleanly(mesh, **settings):
+    for node in running(mesh):
+        mesh.feed(node, e.Stop())
+        mesh.run_for(5)
+        restart(mesh, [node], **settings)
+
+
 def renew(mesh):
     """Let all devices renew, and return their lease times."""
     before = len(mesh.answers)
@@ -76,6 +83,20 @@ def test_a_raise_after_a_death_withholds_no_address(what, edit, nodes, dead):
     mesh = lived_in(nodes)
     mesh.stopped.update(range(dead))
     edit(mesh, **RAISES[what])
+    edit(mesh)
+    outwait(mesh)
+    assert fill(mesh) == SIZE
+
+
+@pytest.mark.parametrize("verdict", [e.DeclarePeerDown, e.RetirePeer])
+@pytest.mark.parametrize("edit", [reload, restart_cleanly])
+def test_a_raise_brings_back_no_wait_that_has_ended(edit, verdict):
+    mesh = lived_in()
+    mesh.stopped.add(1)
+    mesh.live(SHORT_S)
+    mesh.feed(0, verdict(mesh.addresses[1]))
+    mesh.live(TIMER_S)
+    edit(mesh, lease_time_s=WEEK_S)
     edit(mesh)
     outwait(mesh)
     assert fill(mesh) == SIZE

@@ -127,6 +127,7 @@ class RosterExchange(Component):
             if sets.shared_with(node) or (peer.is_down and self._partners.wait_ends_at(peer) > now):
                 is_any_needed = True
                 continue
+            self._times.mesh.keep_retired(peer)
             self._detector.remove_retired(peer)
             self._channels.close(peer)
             self._peers.remove(peer)

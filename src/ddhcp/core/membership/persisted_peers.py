@@ -54,7 +54,7 @@ class PersistedPeers(Component):
         known = ((self._peers.get(address), until) for address, until in self._rows.items())
         rows = [self._row(peer, until, now) for peer, until in known if peer is not None]
         retired = self._peers.retired.items()
-        return rows + [_tombstone(address, at) for address, at in retired if self._peers.get(address) is None]
+        return rows + [self._tombstone(address, at) for address, at in retired if self._peers.get(address) is None]
 
     def deadline(self) -> float:
         """Return when new peers must be persisted. Periodic refreshes need no wakeup of their own."""
@@ -65,9 +65,10 @@ class PersistedPeers(Component):
         if row.retired_at is not None:
             self._peers.retired[row.address] = row.retired_at
             if row.known_until <= now and self._peers.get(row.address) is None:
+                self._times.mesh.retired[row.address] = read_seconds(row.terms)
                 return  # a tombstone
         has_expired = row.known_until <= now and not row.partner_address  # a partner's row does not expire
-        if has_expired or len(self._rows) >= MAX_ROWS:
+        if (has_expired and not (row.terms and self._are_terms_needed(row.address))) or len(self._rows) >= MAX_ROWS:
             self._context.effects.append(ForgetPeer(row.address))
             return
         self._rows[row.address] = row.known_until
@@ -75,6 +76,10 @@ class PersistedPeers(Component):
         peer = self._peers.get(row.address)
         if peer is not None:
             self._restore_state(peer, row, now)
+
+    def _are_terms_needed(self, node: NodeIdentity) -> bool:
+        """Return whether a claim or a replica set names a node, so that a wait may depend on its lease times."""
+        return node in self._table.claims_of or any(node in replicas.members for replicas in self._replica_sets.all())
 
     def _restore_state(self, peer: Peer, row: StoredPeer, now: float) -> None:
         """Copy a row into the peer table. A partner that was down or stopped stays so; other partners are awaited."""
@@ -147,7 +152,7 @@ class PersistedPeers(Component):
         self._rows.pop(address, None)
         self._states.pop(address, None)
         at = self._peers.retired.get(address)
-        self._context.effects.append(ForgetPeer(address) if at is None else SavePeer(_tombstone(address, at)))
+        self._context.effects.append(ForgetPeer(address) if at is None else SavePeer(self._tombstone(address, at)))
 
     def on_hello(self, peer: Peer, now: float) -> None:
         """Schedule a new peer to be persisted, even a stopping one, which may restart beyond a partition."""
@@ -186,10 +191,10 @@ class PersistedPeers(Component):
         self._saved_at = now
 
     def _refresh_rows(self, now: float) -> None:
-        """Extend the rows of running peers, and delete the expired rows, except those of partners and retired peers."""
+        """Extend the rows of running peers, and delete the expired rows on which nothing depends."""
         self._save_all_at = now + WRITTEN_EVERY * self._silence_s
         for address, until in list(self._rows.items()):
-            if until <= now and address not in self._peers.partners:
+            if until <= now and address not in self._peers.partners and not self._are_terms_needed(address):
                 self._states.pop(address, None)
                 del self._rows[address]
                 if address not in self._peers.retired:
@@ -239,6 +244,7 @@ class PersistedPeers(Component):
             terms=write_seconds(peer.terms) if peer.terms and not peer.partner_address else b"",
         )
 
-
-def _tombstone(address: NodeIdentity, retired_at: float) -> StoredPeer:
-    return StoredPeer(address, ZERO_ID, retired_at, is_down=True, retired_at=retired_at)
+    def _tombstone(self, address: NodeIdentity, retired_at: float) -> StoredPeer:
+        seconds = self._times.mesh.retired.get(address)
+        terms = write_seconds(seconds) if seconds else b""
+        return StoredPeer(address, ZERO_ID, retired_at, is_down=True, retired_at=retired_at, terms=terms)

@@ -153,8 +153,7 @@ class FailoverTimes:
 
     def row_of(self, node: NodeIdentity) -> Row | None:
         """Return the row with the terms that a server had last; None if they are unknown."""
-        peer = self._peers.get(node)
-        return self._ledger.present(node) or (None if peer is None else self.mesh.row_of(peer))
+        return self._ledger.present(node) or self.mesh.row_of(node)
 
     def longest_of_s(self, node: NodeIdentity, index: BlockIndex, at: float) -> int:
         """Return the longest term under which a server's leases in a block can still run at ``at``."""

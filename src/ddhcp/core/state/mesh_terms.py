@@ -10,6 +10,7 @@ wait an hour. That is enough, because B has not heard them since the edit, and s
 
 from __future__ import annotations
 
+from ...primitives.identifiers import NodeIdentity
 from ..compat.capabilities import keeps_mesh_terms
 from ..config import NEVER
 from ..identity.peer import Peer
@@ -20,9 +21,14 @@ from .replica_sets import ReplicaSets
 from .terms import DEFAULT, LONGEST, Seconds, lowest, seconds_at
 
 
+def _known_terms(peer: Peer) -> Seconds:
+    """Return the terms to which a mesh node keeps while it is cut off; none for a partner or an older version."""
+    return peer.terms if keeps_mesh_terms(peer) else {}
+
+
 def longest_term_s(peer: Peer) -> int:
-    """Return a mesh node's longest dynamic lease; 0 if it is unknown to which terms that node keeps."""
-    return peer.terms.get(LONGEST, 0) if keeps_mesh_terms(peer) else 0
+    """Return a mesh node's longest dynamic lease; 0 if it is unknown."""
+    return _known_terms(peer).get(LONGEST, 0)
 
 
 def silence_s(context: Context, peer: Peer) -> int:
@@ -44,6 +50,7 @@ class MeshTerms:
         self._current: Seconds = {}  # of a peer that is heard now; empty until this node serves clients
         self._awaited: list[Peer] = []  # may include peers that have since been heard or declared down
         self.unsaved: list[Peer] = []  # whose terms have changed
+        self.retired: dict[NodeIdentity, Seconds] = {}  # of the retired nodes that have left the peer table
 
     def follow(self, seconds: Seconds) -> None:
         """Set the terms of the peers that are heard from now on."""
@@ -75,13 +82,17 @@ class MeshTerms:
             self.unsaved.append(peer)
         peer.terms = seconds
 
-    def row_of(self, peer: Peer) -> Row | None:
+    def keep_retired(self, peer: Peer) -> None:
+        """Keep a retired node's terms, since the replica sets still list its loss."""
+        self.retired = {node: seconds for node, seconds in self.retired.items() if node in self._peers.retired}
+        self.retired[peer.address] = _known_terms(peer)
+
+    def row_of(self, node: NodeIdentity) -> Row | None:
         """Return a ledger row with a mesh node's terms; None if they are unknown."""
-        if not longest_term_s(peer):
-            return None
-        row = Row(b"", peer.address)
-        row.terms.seconds = peer.terms
-        return row
+        peer = self._peers.get(node)
+        row = Row(b"", node)
+        row.terms.seconds = self.retired.get(node, {}) if peer is None else _known_terms(peer)
+        return row if row.terms.seconds else None
 
     def awaited(self) -> list[Peer]:
         """Return the replicas that this node must hear before it uses its higher terms."""
