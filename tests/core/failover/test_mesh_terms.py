@@ -184,6 +184,16 @@ def test_a_lowering_does_not_open_the_share_of_a_node_that_has_leased_there_unhe
     assert 0 < fill(mesh) <= SIZE - len(for_a_week)
 
 
+def test_a_store_without_terms_remembers_a_missing_node_for_as_long_as_before():
+    mesh = lived_in()
+    mesh.stopped.add(0)
+    row = mesh.disks[1].peers[mesh.addresses[0]]
+    mesh.disks[1].peers[row.address] = replace(row, terms=b"")
+    restart(mesh, [1])
+    rewritten = mesh.disks[1].peers[row.address]
+    assert (rewritten.known_until, rewritten.terms) == (row.known_until, row.terms)
+
+
 def test_a_dead_node_of_version_07_may_have_used_a_raised_lease_time():
     mesh = lived_in()
     mesh.stopped.add(0)

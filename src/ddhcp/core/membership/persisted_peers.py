@@ -183,7 +183,8 @@ class PersistedPeers(Component):
         self._save_new_at = math.inf
         for address in new:
             if address in self._rows and (peer := self._peers.get(address)) is not None:
-                self._write(peer, peer.gone_at if peer.is_down else self._active_until(peer), now)
+                until = self._active_until(peer) if peer.is_ddhcp else self._rows[address]
+                self._write(peer, peer.gone_at if peer.is_down else until, now)
             elif len(self._rows) >= MAX_ROWS:
                 self._context.count("swarm.peers_not_remembered")
             else:
