@@ -12,6 +12,7 @@ from ddhcp.core.pool import Pool
 from ddhcp.core.replication.lease_sync import MAX_MESH_SILENCE_S
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.core.state.terms import LEAD, STORED, with_kind
+from support.mesh_edits import MESH_DEVICES, lived_in, reload, renew, restart, running
 from support.virtual_lan import VirtualLan
 from support.virtual_mesh import MESH, VirtualMesh
 
@@ -19,7 +20,6 @@ SHORT_S = 900
 WEEK_S = 7 * 86400
 YEAR_S = 365 * 86400
 SIZE = 30
-MESH_DEVICES = 8
 
 
 def pair(lease_s=SHORT_S, **settings):
@@ -277,33 +277,13 @@ def test_a_server_that_starts_without_its_client_link_frees_its_stored_longer_le
     assert lan.storing(lan.held[device]) == []
 
 
-def mesh_with_devices(lease_s):
-    """Return a mesh of three nodes, whose devices are all at node 0."""
-    mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 27, 4), lease_time_s=lease_s))
-    mesh.arrive(*[0] * MESH_DEVICES)
-    mesh.live(30)
-    return mesh
-
-
-def set_mesh_lease_time(mesh, seconds, nodes=(0, 1, 2)):
-    for node in nodes:
-        mesh.feed(node, e.Reconfigure(replace(mesh.nodes[node].config, lease_time_s=seconds)))
-    mesh.run_for(2)
-
-
-def renew_now_and_live(mesh, seconds):
-    for device in mesh.devices.values():
-        device.asks_at = mesh.now
-    mesh.live(seconds)
-
-
 def reused_after_losing(mesh, *lost):
     """Lose nodes, let all short leases end, and fill the pool. Returns how many leased addresses go to newcomers."""
     former = set(mesh.held().values())
     mesh.stopped.update(lost)
     mesh.run_for(MAX_MESH_SILENCE_S + 1.2 * MESH.lead_time_s)
-    running = [node for node in range(3) if node not in lost]
-    mesh.arrive(*running * (SIZE // len(running)))
+    survivors = running(mesh)
+    mesh.arrive(*survivors * (SIZE // len(survivors)))
     mesh.live(20)
     return len(former.intersection(mesh.held().values()))
 
@@ -314,9 +294,7 @@ def test_a_mesh_forgets_an_undone_lease_time_too():
     mesh.arrive(*[0] * 8)
     mesh.live(3)
     for lease_s in (YEAR_S, 60):
-        for node in range(3):
-            mesh.feed(node, e.Reconfigure(replace(config, lease_time_s=lease_s)))
-        mesh.run_for(2)
+        reload(mesh, lease_time_s=lease_s)
     mesh.live(60)
     mesh.stopped.add(0)
     mesh.run_for(1000)
@@ -326,41 +304,34 @@ def test_a_mesh_forgets_an_undone_lease_time_too():
 
 
 def test_a_mesh_reuses_a_dead_nodes_addresses_after_an_undone_lease_time():
-    mesh = mesh_with_devices(60)
-    set_mesh_lease_time(mesh, YEAR_S)
-    set_mesh_lease_time(mesh, 60)
+    mesh = lived_in(lease_s=60, prefix_len=27)
+    reload(mesh, lease_time_s=YEAR_S)
+    reload(mesh, lease_time_s=60)
     mesh.live(60)
     assert reused_after_losing(mesh, 0) == MESH_DEVICES
 
 
-def restart_with_lease_time(mesh, seconds):
-    for node in range(3):
-        mesh.nodes[node] = Node(replace(mesh.nodes[node].config, lease_time_s=seconds), mesh.rng)
-        mesh.restart(node)
-        mesh.live(20)
-
-
 @pytest.mark.parametrize("lost", [(0,), (0, 1)])
-@pytest.mark.parametrize("edit", [set_mesh_lease_time, restart_with_lease_time])
+@pytest.mark.parametrize("edit", [reload, restart])
 def test_a_mesh_forgets_long_leases_whose_devices_have_renewed_the_short_ones(edit, lost):
-    mesh = mesh_with_devices(WEEK_S)
-    edit(mesh, 60)
-    renew_now_and_live(mesh, 100)
+    mesh = lived_in(lease_s=WEEK_S, prefix_len=27)
+    edit(mesh, lease_time_s=60)
+    renew(mesh, 100)
     assert reused_after_losing(mesh, *lost) == MESH_DEVICES
 
 
 def test_a_mesh_keeps_the_long_leases_of_devices_that_may_have_missed_the_ack():
-    mesh = mesh_with_devices(WEEK_S)
-    set_mesh_lease_time(mesh, 60)
+    mesh = lived_in(lease_s=WEEK_S, prefix_len=27)
+    reload(mesh, lease_time_s=60)
     for _ in ("request", "retransmission"):
-        renew_now_and_live(mesh, 12)
+        renew(mesh, 12)
     assert reused_after_losing(mesh, 0) == 0
 
 
 def test_a_mesh_keeps_the_long_term_while_a_replica_may_still_grant_it():
-    mesh = mesh_with_devices(WEEK_S)
-    set_mesh_lease_time(mesh, 60, nodes=(0, 2))
-    renew_now_and_live(mesh, 100)
+    mesh = lived_in(lease_s=WEEK_S, prefix_len=27)
+    reload(mesh, [0, 2], lease_time_s=60)
+    renew(mesh, 100)
     assert {mesh.nodes[0].lease_at(address).term_s for address in mesh.held().values()} == {WEEK_S}
 
 
@@ -369,7 +340,7 @@ def served_after_peer_down(first_lease_s, pause_s, **settings):
     mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 26, 4), lease_time_s=first_lease_s, **settings))
     mesh.arrive(0, gap_s=30)
     mesh.devices.clear()
-    set_mesh_lease_time(mesh, 60)
+    reload(mesh, lease_time_s=60)
     mesh.run_for(pause_s)
     mesh.stopped.add(0)
     mesh.arrive(1, 2, gap_s=15)

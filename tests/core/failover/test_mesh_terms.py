@@ -4,15 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.membership.subnet_exchange import FEW_PEERS
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
 from ddhcp.swarm.constants import CAN_ECONOMISE
+from support.mesh_edits import SHORT_S, lived_in, reload, renew, restart, restart_cleanly, running
 from support.virtual_mesh import MESH, VirtualMesh
 
-SHORT_S = 300
 WEEK_S = 7 * 86400
 TIMER_S = 2 * SHORT_S + 100
 SIZE = 61
@@ -22,46 +21,6 @@ RAISES = {
         "policy": Policy(classes=(ClientClass("all", mac_prefixes=(b"\2",), profile=Profile(lease_time_s=WEEK_S)),))
     },
 }
-
-
-def lived_in(nodes=3, lease_s=SHORT_S, prefix_len=26):
-    mesh = VirtualMesh(nodes, replace(MESH, pool=Pool(0x0A000000, prefix_len, 4), lease_time_s=lease_s))
-    mesh.arrive(*[0] * 8)
-    mesh.live(30)
-    return mesh
-
-
-def running(mesh):
-    return [node for node in range(len(mesh.nodes)) if node not in mesh.stopped]
-
-
-def reload(mesh, nodes=None, **settings):
-    for node in nodes or running(mesh):
-        mesh.feed(node, e.Reconfigure(replace(mesh.nodes[node].config, **settings)))
-    mesh.run_for(2)
-
-
-def restart(mesh, nodes=None, **settings):
-    for node in nodes or running(mesh):
-        mesh.nodes[node] = Node(replace(mesh.nodes[node].config, **settings), mesh.rng)
-        mesh.restart(node)
-        mesh.run_for(10)
-
-
-def restart_cleanly(mesh, **settings):
-    for node in running(mesh):
-        mesh.feed(node, e.Stop())
-        mesh.run_for(5)
-        restart(mesh, [node], **settings)
-
-
-def renew(mesh):
-    """Let all devices renew, and return their lease times."""
-    before = len(mesh.answers)
-    for device in mesh.devices.values():
-        device.asks_at = mesh.now
-    mesh.live(2)
-    return {answer.message.lease_time_s for answer in mesh.answers[before:]}
 
 
 def fill(mesh):

@@ -1,0 +1,52 @@
+"""A virtual mesh with devices, and the ways to edit the settings of some or all of its running nodes."""
+
+from dataclasses import replace
+
+from ddhcp.core import Node
+from ddhcp.core import events as e
+from ddhcp.core.pool import Pool
+from support.virtual_mesh import MESH, VirtualMesh
+
+SHORT_S = 300
+MESH_DEVICES = 8
+
+
+def lived_in(nodes=3, lease_s=SHORT_S, prefix_len=26):
+    """Return a mesh whose devices are all at node 0."""
+    mesh = VirtualMesh(nodes, replace(MESH, pool=Pool(0x0A000000, prefix_len, 4), lease_time_s=lease_s))
+    mesh.arrive(*[0] * MESH_DEVICES)
+    mesh.live(30)
+    return mesh
+
+
+def running(mesh):
+    return [node for node in range(len(mesh.nodes)) if node not in mesh.stopped]
+
+
+def reload(mesh, nodes=None, **settings):
+    for node in nodes or running(mesh):
+        mesh.feed(node, e.Reconfigure(replace(mesh.nodes[node].config, **settings)))
+    mesh.run_for(2)
+
+
+def restart(mesh, nodes=None, **settings):
+    for node in nodes or running(mesh):
+        mesh.nodes[node] = Node(replace(mesh.nodes[node].config, **settings), mesh.rng)
+        mesh.restart(node)
+        mesh.run_for(10)
+
+
+def restart_cleanly(mesh, **settings):
+    for node in running(mesh):
+        mesh.feed(node, e.Stop())
+        mesh.run_for(5)
+        restart(mesh, [node], **settings)
+
+
+def renew(mesh, seconds=2):
+    """Let all devices renew now, and return the lease times that they get within these seconds."""
+    before = len(mesh.answers)
+    for device in mesh.devices.values():
+        device.asks_at = mesh.now
+    mesh.live(seconds)
+    return {answer.message.lease_time_s for answer in mesh.answers[before:]}
