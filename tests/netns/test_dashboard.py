@@ -135,29 +135,33 @@ def test_the_page_survives_the_daemons_restart(site: Site, page: Page) -> None:
 
 
 def test_a_late_answer_does_not_appear_on_the_next_page(site: Site, page: Page) -> None:
-    address = dotted(bind(0, 1).address)
+    leased = bind(0, 1).address
+    # The block of the only lease is this server's. Its addresses 2 and 3 are never the gateway or the pool's ends.
+    address, free = dotted(leased), dotted(leased // 8 * 8 + (3 if leased % 8 == 2 else 2))
     held: list[Route] = []
     page.route(f"**/api/v1/devices/{address}", lambda route: held.append(route))
     go(page, f"devices/{address}")
     expect(page.locator("main")).to_contain_text("Loading")
-    go(page, "devices/10.0.15.7")
+    go(page, f"devices/{free}")
     expect(page.locator("#decisions")).to_contain_text("is free")
     with page.expect_response(f"**/api/v1/devices/{address}"):
         held[0].continue_()
     page.evaluate("new Promise((resolve) => setTimeout(resolve))")
-    expect(page.locator("h1")).to_have_text("10.0.15.7")
+    expect(page.locator("h1")).to_have_text(free)
     expect(page.get_by_role("button", name="Release")).to_have_count(0)
     go(page, "devices/no such name")
     expect(page.locator("main")).to_contain_text("neither an IP address")
 
 
-def test_the_block_map_supports_keyboard_navigation_and_zoom(page: Page) -> None:
+def test_the_block_map_supports_keyboard_navigation_and_zoom(site: Site, page: Page) -> None:
+    owners = [name for realm, name in enumerate(("this server", "cellar")) if 0 in site.mesh.nodes[realm].blocks()]
+    state = f"owned by {owners[0]}" if owners else "free"  # nodes choose their blocks at random
     go(page, "blocks")
     expect(page.locator("#map-window")).to_contain_text("10.0.0.0 – 10.0.15.255")
     expect(page.locator("#legend li")).to_have_count(2)
     page.locator("#map").focus()
     page.keyboard.press("ArrowRight")
-    expect(page.locator("#map-cell")).to_contain_text("10.0.0.0 – 10.0.0.7 (block 0): free")
+    expect(page.locator("#map-cell")).to_contain_text(f"10.0.0.0 – 10.0.0.7 (block 0): {state}")
     page.keyboard.press("ArrowRight")
     expect(page.locator("#map-cell")).to_contain_text("(block 1)")
     page.keyboard.press("Enter")

@@ -374,7 +374,8 @@ def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
     review(page, "Add subnet", {"network": LAN})
     expect(page.locator("#change .error")).to_contain_text("exists already")
     press(page, "Cancel")
-    change(page, "Add subnet", {"network": "172.16.8.0/24", "name": "Büro", "relays": RELAY, "routers": RELAY})
+    subnet = {"network": "172.16.8.0/24", "name": "Büro", "relays": RELAY, "routers": RELAY}
+    change(page, "Add subnet", subnet | {"ranges": "172.16.8.2 - 172.16.8.219"})  # without the addresses reserved below
     assert wait_until(relayed_offer, TIMEOUT_S, "an offer").startswith("172.16.8.")
     go(page, "devices")
     change(page, "Add reservation", {"address": "172.16.8.220", "circuit-id": "text:Gi1/0/7"})
