@@ -105,16 +105,17 @@ class Losses(Component):
         if row.is_partner or row.loss is None:  # a non-partner keeps the loss that is already recorded
             self._record_loss(row, off_since, now)
 
-    def alone_until_timer(self, node: NodeIdentity, lost_at: float) -> float:
-        """Return until when a partner may have served alone, if its timer has expired in some subnets only.
+    def by_timer(self, node: NodeIdentity, lost_at: float, *, lacks_copy: bool) -> Loss:
+        """Return the loss to assume in a block whose timer ends at ``lost_at``, before any loss is recorded.
 
         Example: guests get five minutes, and the home network a day. The timer of the guests' subnet ends after twelve
         minutes. The loss is recorded only after two days, and the guests' addresses must not wait for that.
         """
         row = self._ledger.present(node)
-        if row is None or row.loss is not None or not row.is_partner:
-            return LONG_AGO
-        return self._estimate_loss(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
+        alone_until = LONG_AGO
+        if row is not None and row.loss is None and row.is_partner:
+            alone_until = self._estimate_loss(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
+        return Loss(lost_at, alone_until, lacks_copy=lacks_copy)
 
     def lacks_copy(self, node: NodeIdentity) -> bool:
         """Return whether a partner's replicas would count as missing too, if that partner were declared down now."""

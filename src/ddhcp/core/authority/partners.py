@@ -482,7 +482,7 @@ class Partners(Component):
             self._losses.on_down(peer, max(off_since, self.served_in_place_until(peer)), now)
             peer.gone_at = max(now, self._losses.ends_at(peer.address))
         else:
-            peer.gone_at = now + with_margin_s(longest_term_s(peer) or self._context.longest_term_s)
+            peer.gone_at = now + with_margin_s(longest_term_s(self._context, peer))
         if not self._standing.state.is_confirmed:  # the partner may have served without this node
             peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))

@@ -175,9 +175,10 @@ class Waits(Component):
             if member.lost_at is None or member.is_cleared:  # not lost, or its leases are known again
                 continue
             # First the loss that the set records, then each former store of that member.
-            is_back = replicas.has_live(member.node)
-            alone_until = LONG_AGO if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
-            loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
+            if replicas.has_live(member.node):  # it is back
+                loss = Loss(member.lost_at, lacks_copy=lacks_copy)
+            else:
+                loss = self._losses.by_timer(member.node, member.lost_at, lacks_copy=lacks_copy)
             waits.append(self._for_store(self._store_of_loss(replicas, member.node), loss, index, lease))
             for row in ledger.lost_stores(member.node):
                 waits.append(self._for_store(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))

@@ -160,8 +160,8 @@ class ForecastInspection(Component):
             down_at = self._timer_ends_at(peer, stored, now)
             if down_at == math.inf:
                 return math.inf
-            alone_until = self._losses.alone_until_timer(peer.address, down_at)
-            loss = Loss(down_at, alone_until, lacks_copy=self._lacks_copy([each.address for each in missing]))
+            lacks_copy = self._lacks_copy([each.address for each in missing])
+            loss = self._losses.by_timer(peer.address, down_at, lacks_copy=lacks_copy)
             ends_at = self._times.wait_ends_at(self._ledger.present(peer.address), loss, index)
             if is_unclaimed and not self._standing.is_back_from_stop:
                 # A partner's right to unclaimed blocks ends when no claim of that partner can still run.
@@ -178,7 +178,7 @@ class ForecastInspection(Component):
             down_at = self._timer_ends_at(peer, replicas.index, now)
             ends.append(down_at)
             if not (lease.ending.is_early and self._was_silent_at_release(peer, lease.ending.released_at)):
-                loss = Loss(down_at, self._losses.alone_until_timer(peer.address, down_at))
+                loss = self._losses.by_timer(peer.address, down_at, lacks_copy=False)
                 ends.append(self._times.wait_ends_at(self._times.row_of(peer.address), loss, replicas.index, lease))
         return max(ends) - now
 

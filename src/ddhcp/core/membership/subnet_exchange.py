@@ -106,7 +106,7 @@ class SubnetExchange(Component):
                 was_ahead = peer.has_longer_leases
                 self._update_peer(peer, now)
                 if was_ahead and not peer.has_longer_leases:
-                    peer.terms = {}  # the peer was edited first, so it has this node's new terms even if it is silent
+                    self._times.mesh.on_caught_up(peer)
         return True
 
     def _build_own_list(self, inputs: _Inputs) -> SubnetList:

@@ -30,7 +30,7 @@ from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
 from ..state.lease import TAKEN
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.mesh_terms import longest_term_s
+from ..state.mesh_terms import known_terms
 from ..state.peers import MISSING_AFTER, Peers
 from ..state.timers import Timers
 from .block_claiming import BlockClaimer
@@ -102,7 +102,7 @@ class Orphans(Component):
     def _owners_lease_s(self, block: Block, assumed_s: int) -> int:
         """Return the longest lease that a block's owner can have granted; ``assumed_s`` if its terms are unknown."""
         owner = self._peers.get(block.owner_address)
-        if owner is None or not longest_term_s(owner):
+        if owner is None or not known_terms(owner):
             return assumed_s
         term_s = self._times.longest_of_s(owner.address, block.index, owner.heard_at)
         # The longest claim may stand for longer leases, under a lease time that was lowered since.

@@ -21,19 +21,19 @@ from .replica_sets import ReplicaSets
 from .terms import DEFAULT, LONGEST, Seconds, lowest, seconds_at
 
 
-def _known_terms(peer: Peer) -> Seconds:
+def known_terms(peer: Peer) -> Seconds:
     """Return the terms to which a mesh node keeps while it is cut off; none for a partner or an older version."""
     return peer.terms if keeps_mesh_terms(peer) else {}
 
 
-def longest_term_s(peer: Peer) -> int:
-    """Return a mesh node's longest dynamic lease; 0 if it is unknown."""
-    return _known_terms(peer).get(LONGEST, 0)
+def longest_term_s(context: Context, peer: Peer) -> int:
+    """Return a peer's longest dynamic lease or, if that is unknown, the longest of any server."""
+    return known_terms(peer).get(LONGEST) or context.longest_term_s
 
 
 def silence_s(context: Context, peer: Peer) -> int:
     """Return for how long a silent peer may still have leases in any subnet."""
-    return context.exclusion_s(longest_term_s(peer) or context.longest_term_s)
+    return context.exclusion_s(longest_term_s(context, peer))
 
 
 def _is_below(one: Seconds, other: Seconds) -> bool:
@@ -66,6 +66,10 @@ class MeshTerms:
         if peer.terms is not self._current:
             self._set(peer, self._current)
 
+    def on_caught_up(self, peer: Peer) -> None:
+        """Have :meth:`follow` give this node's new terms to a peer that was edited first, even if it is silent."""
+        peer.terms = {}
+
     def lower(self, edited_at: float) -> None:
         """Lower the terms of the peers that have shown no longer leases since this node's edit, or were edited first.
 
@@ -85,13 +89,13 @@ class MeshTerms:
     def keep_retired(self, peer: Peer) -> None:
         """Keep a retired node's terms, since the replica sets still list its loss."""
         self.retired = {node: seconds for node, seconds in self.retired.items() if node in self._peers.retired}
-        self.retired[peer.address] = _known_terms(peer)
+        self.retired[peer.address] = known_terms(peer)
 
     def row_of(self, node: NodeIdentity) -> Row | None:
         """Return a ledger row with a mesh node's terms; None if they are unknown."""
         peer = self._peers.get(node)
         row = Row(b"", node)
-        row.terms.seconds = self.retired.get(node, {}) if peer is None else _known_terms(peer)
+        row.terms.seconds = self.retired.get(node, {}) if peer is None else known_terms(peer)
         return row if row.terms.seconds else None
 
     def awaited(self) -> list[Peer]:
