@@ -37,7 +37,7 @@
 #define MESH_STORES_TERMS 15       /* and a restart does not change the term that it assumes of that replica */
 #define MESH_LENGTHENS_STORED 16   /* any renewal beyond the binding's term needs a replica */
 /* Assumptions, which can be left out in the same way. */
-#define MESH_SETTINGS_AGREE 17     /* a node leases in a block without replicas only if both had one setting in contact */
+#define MESH_SETTINGS_AGREE 17     /* a node leases or lengthens without replicas only if both had one setting in contact */
 #define JOIN_IS_NOT_MISSED 9       /* a server that reaches the witness after the join reaches the newcomer too */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
@@ -86,7 +86,7 @@ end:
         printf("the server renews the lease of client 1 unheard\n");
         holder_remaining = larger(holder_remaining, (RULE(MESH_LENGTHENS_STORED) -> binding_term : usable)) }
     :: d_step { runs && NEEDS(MESH_SETTINGS_AGREE, settings_agreed) ->
-        printf("the server leases the address to client 1 without replicas\n");
+        printf("the server grants client 1 the lead time, or a full lease in a block without replicas\n");
         holder_remaining = larger(holder_remaining, usable) }
     :: d_step { runs -> printf("the server fails\n"); runs = 0 }
     :: d_step {
