@@ -9,6 +9,7 @@ from support.virtual_mesh import MESH, VirtualMesh
 
 SHORT_S = 300
 MESH_DEVICES = 8
+SIZE = 61  # the addresses of the usual pool
 
 
 def lived_in(nodes=3, lease_s=SHORT_S, prefix_len=26):
@@ -50,3 +51,17 @@ def renew(mesh, seconds=2):
         device.asks_at = mesh.now
     mesh.live(seconds)
     return {answer.message.lease_time_s for answer in mesh.answers[before:]}
+
+
+def fill(mesh):
+    """Return how many newcomers get a lease. The mesh itself fails a test in which two clients get one address."""
+    mesh.devices.clear()
+    mesh.arrive(*(running(mesh) * SIZE)[:SIZE], gap_s=0)
+    mesh.live(60)
+    return len(mesh.held())
+
+
+def timer_s(mesh):
+    """Return the seconds until node 1 counts the missing node as down, by its status."""
+    (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
+    return dead.ends_s

@@ -11,7 +11,7 @@ from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Subnet, Subn
 from ddhcp.core.pool import Pool
 from ddhcp.dhcp import constants as c
 from support.dhcp6 import NA, PD, Lan6, addresses, prefix
-from support.mesh_edits import reload
+from support.mesh_edits import reload, restart_cleanly
 from support.swarm_helpers import message
 from support.virtual_mesh import MESH
 
@@ -185,10 +185,11 @@ def test_each_pool_reuses_a_lost_nodes_addresses_after_its_own_lease_time(lose):
     assert served_without_an_edit(lose) == {pool: [unused[pool], LOST_CLIENTS] for pool in LEASE_S}
 
 
-def test_an_undone_year_withholds_no_address():
+@pytest.mark.parametrize("edit", [reload, restart_cleanly])
+def test_an_undone_year_withholds_no_address(edit):
     mesh = Mesh()
-    reload(mesh, **settings(YEAR_S))
-    reload(mesh, **settings())
+    edit(mesh, **settings(YEAR_S))
+    edit(mesh, **settings())
     assert served(mesh, kill(mesh)) == served_without_an_edit(kill)
 
 

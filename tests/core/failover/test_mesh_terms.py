@@ -8,27 +8,19 @@ from ddhcp.core import events as e
 from ddhcp.core.membership.subnet_exchange import FEW_PEERS
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
+from ddhcp.core.state.blocks import ZERO_ID
 from ddhcp.swarm.constants import CAN_ECONOMISE
-from support.mesh_edits import SHORT_S, lived_in, reload, renew, restart, restart_cleanly, running
+from support.mesh_edits import SHORT_S, SIZE, fill, lived_in, reload, renew, restart, restart_cleanly, timer_s
 from support.virtual_mesh import MESH, VirtualMesh
 
 WEEK_S = 7 * 86400
 TIMER_S = 2 * SHORT_S + 100
-SIZE = 61
 RAISES = {
     "default": {"lease_time_s": WEEK_S},
     "class": {
         "policy": Policy(classes=(ClientClass("all", mac_prefixes=(b"\2",), profile=Profile(lease_time_s=WEEK_S)),))
     },
 }
-
-
-def fill(mesh):
-    """Return how many newcomers get a lease. The mesh itself fails a test in which two clients get one address."""
-    mesh.devices.clear()
-    mesh.arrive(*(running(mesh) * SIZE)[:SIZE], gap_s=0)
-    mesh.live(60)
-    return len(mesh.held())
 
 
 def outwait(mesh):
@@ -102,11 +94,6 @@ def test_a_raise_applies_once_a_dead_replica_is_down():
     assert renew(mesh) == {SHORT_S}
     mesh.live(TIMER_S)
     assert renew(mesh) == {WEEK_S}
-
-
-def timer_s(mesh):
-    (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
-    return dead.ends_s
 
 
 def test_a_node_that_was_edited_first_and_dies_counts_with_its_raised_lease_time():
@@ -195,16 +182,22 @@ def test_an_undone_lease_time_withholds_no_address(prepare):
     assert fill(mesh) == SIZE
 
 
-@pytest.mark.parametrize("silent_s", [1000, 3000])
-def test_the_status_names_when_the_share_of_a_node_that_is_down_opens(silent_s):
-    mesh = lived_in(2, lease_s=2000)
+@pytest.mark.parametrize("edit", [reload, restart_cleanly])
+def test_a_lowering_does_not_end_the_consent_of_a_node_that_has_used_it_unheard(edit):
+    mesh = VirtualMesh(2, replace(MESH, pool=Pool(0x0A000000, 26, 4), lease_time_s=WEEK_S))
+
+    def consents():
+        return {row.index for row in mesh.disks[1].claims.values() if row.owner_id == ZERO_ID}
+
+    mesh.cut = lambda sender, receiver: sender == 0 and bool(consents())
+    reload(mesh, [0], spare_leases=SIZE)
+    mesh.run_for(30)
+    mesh.arrive(*[0] * SIZE, gap_s=0)
+    mesh.live(400)
+    used = consents() & set(map(mesh.nodes[0].config.pool.index_of, mesh.held().values()))
     mesh.stopped.add(0)
-    mesh.run_for(silent_s)
-    mesh.feed(1, e.DeclarePeerDown(mesh.addresses[0]))
-    waits = {wait.reason: mesh.now + wait.ends_s for wait in mesh.nodes[1].inspect.redundancy(mesh.now).waits}
-    mesh.run_until(waits["served-alone"] - 90)
-    served = fill(mesh)
-    mesh.live(int(waits["served-alone"] - 2 - mesh.now))
-    assert len(mesh.held()) == served
-    mesh.live(15)
-    assert len(mesh.held()) > served + 8
+    edit(mesh, lease_time_s=SHORT_S)
+    mesh.run_for(10 * SHORT_S)
+    fill(mesh)
+    assert used
+    assert used.isdisjoint(mesh.disks[1].blocks)

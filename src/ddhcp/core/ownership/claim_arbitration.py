@@ -132,9 +132,13 @@ class ClaimArbitration(Component):
         if peer.is_down:  # until its leases have ended
             ends.append(self._waits.for_share(peer.address, index).ends_at)
         if peer.is_unreachable:  # until other nodes need no longer stay out of its blocks in that subnet
-            alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
-            ends.append(alive_at + self._context.exclusion_s(self._times.longest_of_s(peer.address, index, alive_at)))
+            ends.append(self._excluded_until(peer, index))
         return min(ends)
+
+    def _excluded_until(self, peer: Peer, index: BlockIndex) -> float:
+        """Return until when a peer that stays silent may use a block, by that peer's lease time there."""
+        alive_at = max(peer.heard_at, peer.beacon_at, self._context.started_at, self._context.link_up_at)
+        return alive_at + self._context.exclusion_s(self._times.longest_of_s(peer.address, index, alive_at))
 
     def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
@@ -353,14 +357,19 @@ class ClaimArbitration(Component):
         if granted is None:
             return False
         node, since = granted
-        if (peer := self._peers.get(node)) is None:
-            may_use = node not in self._peers.retired  # a retired peer leaves the table only after its wait
-        else:
-            may_use = now < self._waits.for_share(peer.address, index).ends_at
-        if may_use and now < since + self._context.silence_s:
+        if now < self._consent_ends_at(node, since, index):
             return True
         self._revoke(index, now)
         return False
+
+    def _consent_ends_at(self, node: NodeIdentity, since: float, index: BlockIndex) -> float:
+        """Return when an unused consent lapses. Like a share, it follows the lease times that its node had."""
+        context = self._context
+        peer = self._peers.get(node)
+        if peer is None:  # a retired peer leaves the table only after its wait
+            return LONG_AGO if node in self._peers.retired else since + context.silence_s
+        expires_at = since + max(context.silence_s, silence_s(context, peer))
+        return min(expires_at, self._excluded_until(peer, index), self._waits.for_share(node, index).ends_at)
 
     def grant(self, index: BlockIndex, peer: Peer, now: float, *, was_owner: bool = False) -> bool:
         """Consent to a peer's claim of an unowned address block and persist that, or return False.
@@ -423,9 +432,10 @@ class ClaimArbitration(Component):
             return True
         return reaches_beyond_share and self._may_arbitrate(node, index, now)
 
-    def restore(self, claim: StoredClaim) -> None:
+    def restore(self, claim: StoredClaim, now: float) -> None:
         """Load a consent to a peer's block claim that this node gave before its restart."""
-        self._given_consents[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
+        # The row has only the consent's end, which may stem from a longer lease time than the present one.
+        self._given_consents[claim.index] = (claim.owner, min(now, claim.closed_until - self._context.silence_s))
 
     def _ask_if_still_claimed(self, index: BlockIndex, now: float) -> None:
         """Ask the peer that was allowed to claim an address block whether it still claims it."""

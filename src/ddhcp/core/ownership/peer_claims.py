@@ -111,7 +111,7 @@ class PeerClaims(Component):
         elif not is_in_force or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forget(claim.index, now)
         elif _is_unused_consent(claim, replicas):
-            self._arbitration.restore(claim)
+            self._arbitration.restore(claim, now)
         else:
             closed_s = math.ceil(claim.closed_until - now)
             self._enter_indirect_claim(HeardClaim(claim.index, closed_s, claim.owner_id, claim.owner), now)
