@@ -247,6 +247,7 @@ class Node:
             components.announcer.announce_last(now)
         components.persisted_claims.save_all()
         hands_over = components.handover.complete()
+        components.persisted_peers.save_mesh_silences(now)
         if self._peers.partners:
             components.persisted_peers.save_partners(now)
             components.absences.note_alive(now)

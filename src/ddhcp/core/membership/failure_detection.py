@@ -80,9 +80,9 @@ class FailureDetector(Component):
         can_receive = context.has_carrier or (context.link_up and bool(links))
         self._listening_since = min(self._listening_since, now) if can_receive else math.inf
         if not can_receive and context.link_up_at > LONG_AGO:
-            for partner in self._peers.partners.values():
-                # Time in which this node hears nothing must not count as the partner's silence.
-                partner.silent_since = math.inf
+            for silent in self._peers:
+                # Time in which this node hears nothing must not count as a peer's silence.
+                silent.silent_since = math.inf
         self.review_routes()
         for address, served in list(self._served.items()):
             peer = self._peers.get(address)

@@ -3,9 +3,9 @@
 A row records until when its peer may be active, including the time to the next write. New peers are written promptly,
 and all rows are refreshed together.
 
-The row of a failover partner also has the partner's state, how long it has been silent, and its *commit sequence*. That
-counter grows with the partner's writes, so a lower value later shows that its disk was rolled back. A peer that is
-*retired*, down for good, keeps a minimal row, a *tombstone*.
+The row of a peer that shares leases also says how long that peer has been silent. A failover partner's row has the
+partner's state and its *commit sequence*. That counter grows with the partner's writes, so a lower value later shows
+that its disk was rolled back. A peer that is *retired*, down for good, keeps a minimal row, a *tombstone*.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ WRITTEN_EVERY = 0.5  # refresh interval, as a fraction of the time for which a s
 SILENCE_STEPS = 50  # writes of a partner's silence until it is declared down; a crash loses one step
 MAX_SILENCE_STEP_S = 600.0
 MAX_SEQUENCE_STEP_S = 60.0  # between writes of a partner's commit sequence, while that grows
+MESH_CHECK_S = 60.0  # between comparisons of the mesh nodes' silences with their rows
 MAX_ROWS = 1024  # further peers are not persisted
 
 
@@ -40,10 +41,11 @@ class PersistedPeers(Component):
         super().__init__(state)
         self._partners = partners
         self._detector = detector
-        self._silence_saved_at = self._sequences_saved_at = LONG_AGO
+        self._silence_saved_at = self._sequences_saved_at = self._mesh_checked_at = LONG_AGO
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
         self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # by peer: ``_state_of`` at the last write
         self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
+        self._silences_s: dict[NodeIdentity, float] = {}  # by peer: the stored silence
         self._new: dict[NodeIdentity, None] = {}  # the peers that await their first write, or have other terms
         self._save_new_at = math.inf
         self._saved_at = LONG_AGO
@@ -92,6 +94,7 @@ class PersistedPeers(Component):
         if row.silent_s:
             peer.silent_since = now - row.silent_s
             peer.has_failed = True
+            self._silences_s[row.address] = row.silent_s
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
         self._partners.restore(peer, row, now)
@@ -125,7 +128,7 @@ class PersistedPeers(Component):
         return (
             peer.partner_address, peer.gone_at, self._partners.has_left_share(peer),
             peer.capabilities, self._context.transport.locator(peer.address), peer.address in self._peers.retired,
-            bool(peer.partner_address) and peer.has_failed, peer.takeover_rank,
+            peer.has_failed and bool(peer.partner_address or self._silences_s.get(peer.address)), peer.takeover_rank,
         )  # fmt: skip
 
     def save_partners(self, now: float, *, step_s: float = 0.0) -> None:
@@ -147,10 +150,29 @@ class PersistedPeers(Component):
             if (is_silent and is_silence_due) or has_new_sequence:
                 self._write(peer, self._may_serve_until(peer), now)
 
+    def save_mesh_silences(self, now: float, *, step_s: float = 0.0) -> None:
+        """Persist the silence of a mesh's replicas, so that a restart does not begin their timers anew.
+
+        A silence is written once it has grown by ``step_s``, so a peer's reboot costs this node's flash nothing.
+        """
+        self._mesh_checked_at = now
+        for address, until in list(self._rows.items()):
+            peer = self._peers.get(address)
+            if peer is not None and not peer.partner_address:
+                stored_s = self._silences_s.get(address, 0.0)
+                if not stored_s <= self._timed_s(peer, now) <= stored_s + step_s:
+                    self._write(peer, until, now)
+
+    def _timed_s(self, peer: Peer, now: float) -> float:
+        """Return the silence that counts towards a peer's timer. A mesh node has a timer only as a replica."""
+        has_timer = peer.partner_address or self._replica_sets.shared_with(peer.address)
+        return self._detector.silent_s(peer, now) if has_timer else 0.0
+
     def save_retired(self, address: NodeIdentity) -> None:
         """Reduce a peer's row to the fact that it was retired; delete it if that is no longer remembered."""
         self._rows.pop(address, None)
         self._states.pop(address, None)
+        self._silences_s.pop(address, None)
         at = self._peers.retired.get(address)
         self._context.effects.append(ForgetPeer(address) if at is None else SavePeer(self._tombstone(address, at)))
 
@@ -172,6 +194,8 @@ class PersistedPeers(Component):
             self._save_soon(self._times.mesh.unsaved.pop(), now)
         if self._peers.partners:
             self.save_partners(now, step_s=self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
+        if now >= self._mesh_checked_at + MESH_CHECK_S:
+            self.save_mesh_silences(now, step_s=MAX_SILENCE_STEP_S)
         if now >= self._save_new_at:
             self._save_new_peers(now)
         elif now >= self._save_all_at:
@@ -197,6 +221,7 @@ class PersistedPeers(Component):
         for address, until in list(self._rows.items()):
             if until <= now and address not in self._peers.partners and not self._are_terms_needed(address):
                 self._states.pop(address, None)
+                self._silences_s.pop(address, None)
                 del self._rows[address]
                 if address not in self._peers.retired:
                     self._context.effects.append(ForgetPeer(address))
@@ -223,6 +248,7 @@ class PersistedPeers(Component):
 
     def _write(self, peer: Peer, until: float, now: float) -> None:
         self._rows[peer.address] = until
+        self._silences_s[peer.address] = self._timed_s(peer, now)
         self._states[peer.address] = self._state_of(peer)
         self._context.effects.append(SavePeer(self._row(peer, until, now)))
 
@@ -237,7 +263,7 @@ class PersistedPeers(Component):
             is_down=peer.is_down,
             locator=b"" if locator == peer.address else locator,
             capabilities=peer.capabilities,
-            silent_s=self._detector.silent_s(peer, now),
+            silent_s=self._timed_s(peer, now),
             sequence=peer.sequence,
             has_resigned=self._partners.has_left_share(peer),
             retired_at=self._peers.retired.get(peer.address),
