@@ -180,7 +180,7 @@ class Components(State):
         data_loss = self.data_loss = DataLoss(self, standing, losses)
         ledger_exchange = LedgerExchange(self, losses, partners, data_loss)
         channels = self.channels = Channels(self, partners, detector, encoder, data_loss, ledger_exchange)
-        selector = ReplicaSelector(self, placement, detector, channels)
+        selector = self.selector = ReplicaSelector(self, placement, detector, channels)
 
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)

@@ -207,3 +207,12 @@ def test_a_raise_after_a_death_moves_no_takeover():
     reload(mesh, **settings(WEEK_S))
     assert mesh.renew() == set(LEASE_S.values())
     assert served(mesh, down_at) == served_without_an_edit(kill)
+
+
+def test_the_status_names_the_timer_of_each_subnet():
+    mesh = Mesh()
+    down_at = kill(mesh)
+    mesh.live_until(mesh.now + 700)
+    (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
+    named = [mesh.now + left_s for left_s in [*dict(dead.sooner).values(), dead.ends_s]]
+    assert named == pytest.approx(sorted(set(down_at.values())), abs=MARGIN_S)

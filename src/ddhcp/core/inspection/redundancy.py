@@ -150,14 +150,13 @@ class RedundancyInspection(Component):
         )
 
     def _sooner_timers(self, peer: Peer, now: float) -> tuple[tuple[str, float], ...]:
-        """Return the subnets in which the timer counts a missing partner as down sooner, each with the seconds left."""
-        detector = self._components.detector
-        last_at = detector.down_at(peer, None)
-        if not peer.partner_address or math.isinf(last_at) or self._partners.is_heard(peer, now):
+        """Return the subnets in which the timer counts a missing peer as down sooner, each with the seconds left."""
+        last_at = self._down_everywhere_at(peer)
+        if math.isinf(last_at) or self._partners.is_heard(peer, now):
             return ()
         ends: dict[str, float] = {}
         for replicas in self._replica_sets.shared_with(peer.address):
-            down_at = detector.down_at(peer, replicas.index)
+            down_at = self._components.selector.down_at(replicas, peer)
             if not now < down_at < last_at:
                 continue
             for scope in self._leases.plan.scopes_in(replicas.index):
@@ -193,4 +192,11 @@ class RedundancyInspection(Component):
             return self._standing.ends_at  # this node is back from an absence, and waits for its partners until then
         if self._partners.is_heard(peer, now):
             return math.inf  # each sign of the peer restarts the timer
-        return self._components.detector.down_at(peer, None)
+        return self._down_everywhere_at(peer)
+
+    def _down_everywhere_at(self, peer: Peer) -> float:
+        """Return when the last timer for a peer ends. A mesh node has only those of its replica sets."""
+        if peer.partner_address or not peer.is_unreachable:
+            return self._components.detector.down_at(peer, None)
+        shared = self._replica_sets.shared_with(peer.address)
+        return max([self._components.selector.down_at(replicas, peer) for replicas in shared], default=math.inf)

@@ -57,7 +57,7 @@ class ReplicaSelector(Component):
         next_at = math.inf
         for peer in replicas.peers:
             if peer.is_unreachable or peer.is_down:
-                down_at = self._down_at(replicas, peer)
+                down_at = self.down_at(replicas, peer)
                 if down_at <= now:
                     self._replica_sets.set_state(replicas, peer.address, DOWN, now)
                 else:
@@ -65,7 +65,7 @@ class ReplicaSelector(Component):
         self._replica_sets.prune(replicas, now - self._context.down_remembered_s)
         return next_at
 
-    def _down_at(self, replicas: ReplicaSet, peer: Peer) -> float:
+    def down_at(self, replicas: ReplicaSet, peer: Peer) -> float:
         """Return from when a member counts as down in one replica set."""
         lost_at = replicas.members[peer.address].lost_at
         down_at = self._detector.down_at(peer, replicas.index)

@@ -143,7 +143,8 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
     if peer.phase == RECOVERING:
         return "Both serve new clients again"
     if not view.unconfirmed_s:
-        return "That server is declared down"
+        has_other_timer = any(other.state == "up" for other in view.peers)  # which may have begun sooner
+        return "At the latest, that server is declared down" if has_other_timer else "That server is declared down"
     # This server is unconfirmed, and waits for the peer. The wait of a recovery may outlast that.
     return "The wait for that server ends" if view.recovering_s > peer.ends_s else "This server serves new clients"
 
