@@ -1,5 +1,6 @@
 """A wait follows the leases that were granted, and the timer the terms that the missing server had."""
 
+import math
 from dataclasses import replace
 
 import pytest
@@ -91,6 +92,21 @@ def test_a_device_that_missed_the_ack_of_its_shorter_lease_keeps_the_long_one(at
     newcomers = lan.arrive(SIZE)
     assert len(newcomers) == SIZE - 4
     assert len(set(lan.held.values())) == SIZE
+
+
+def test_the_status_names_no_time_for_an_address_that_the_partner_keeps_for_the_former_lease():
+    lan = pair(WEEK_S)
+    devices = lan.arrive(SIZE)
+    lan.run_for(200)
+    assert lan.renew(devices, at=0) == {WEEK_S}
+    lan.run_for(60)
+    set_lease_time(lan, SHORT_S)
+    assert lan.renew(devices, at=0) == {SHORT_S}
+    lan.run_for(2 * SHORT_S)
+    (pools,) = lan.nodes[0].subnets.supply.waits(lan.now).values()
+    assert list(pools.values()) == [math.inf]
+    lan.run_for(0.02 * WEEK_S)  # the margin, after which the first server proposes the end
+    assert not lan.arrive(1)
 
 
 def test_a_long_renewal_that_a_crash_has_kept_from_the_partner_is_sent_before_its_term_stops_counting():

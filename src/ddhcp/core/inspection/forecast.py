@@ -180,7 +180,10 @@ class ForecastInspection(Component):
             if not (lease.ending.is_early and self._was_silent_at_release(peer, lease.ending.released_at)):
                 loss = self._losses.by_timer(peer.address, down_at, lacks_copy=False)
                 ends.append(self._times.wait_ends_at(self._times.row_of(peer.address), loss, replicas.index, lease))
-        return max(ends) - now
+        # After a shorter renewal, whose ACK may be lost, other members keep the former expiry, which is unknown here.
+        is_shortened = not lease.ending.is_early and max(ends) == lease.expires_at < lease.renewed_at + lease.term_s
+        is_kept_by_others = is_shortened and not all(peer.is_unreachable for peer in replicas.peers)
+        return math.inf if is_kept_by_others else max(ends) - now
 
     def _timer_ends_at(self, peer: Peer, index: BlockIndex | None, now: float) -> float:
         """Return when the timer counts a missing peer as down; infinity if no timer runs."""
