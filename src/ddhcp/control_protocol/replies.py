@@ -180,7 +180,7 @@ class ReplicaPeer(NamedNode):
 
 class RunningWait(TypedDict):
     reason: Annotated[str, "Stable identifier"]
-    addresses: Annotated[str, "Which addresses are withheld: free, partners-free, own-free or ended"]
+    addresses: Annotated[str, "Which addresses are withheld: free, partners-free, own-free, ended or claimed-blocks"]
     subnets: Annotated[list[str], "Where; empty for all subnets"]
     ends_s: Count
     command: Annotated[str | None, "What ends the wait, if the condition in the text is true"]

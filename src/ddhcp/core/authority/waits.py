@@ -37,6 +37,7 @@ ALL_FREE: Final = "free"
 PARTNERS_FREE: Final = "partners-free"
 OWN_FREE: Final = "own-free"
 ENDED: Final = "ended"
+CLAIMED_BLOCKS: Final = "claimed-blocks"
 
 LISTS_ALL: Final = "this server lists every device that has a lease"
 
@@ -92,7 +93,14 @@ RENEWALS: Final = Reason(
     "a lease time",
     "that server, before it failed, answered no client while out of contact with its partners",
 )
-WAITS: Final = [PARTNER_BOOT, FORGOTTEN, UNREPLICATED, SERVED_ALONE, TAKEN_OVER, RENEWALS]
+# The block table keeps such a block closed (``ownership/orphaned_blocks.py``), so no rule here computes this wait.
+CLAIMED: Final = Reason(
+    "claimed",
+    CLAIMED_BLOCKS,
+    "its claims, or leases under them, may still run",
+    "the rest of the claim, and up to two lease times",
+)
+WAITS: Final = [PARTNER_BOOT, FORGOTTEN, UNREPLICATED, SERVED_ALONE, CLAIMED, TAKEN_OVER, RENEWALS]
 
 # Two of these waits have other names on the server that has itself lost its store. Programs rely on those names.
 ON_LOST_STORE: Final = {

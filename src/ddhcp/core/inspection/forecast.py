@@ -234,10 +234,10 @@ class ForecastInspection(Component):
         must_agree = self._missing_voters(lease)
         missing = frozenset(peer.address for peer in must_agree)
         forecast = Forecast(missing, is_bound=True, timer_s=self._timer_s(missing, replicas.index, now))
-        wait = self._wait_inspection.at(address, now)
+        wait_s = self._wait_inspection.while_bound(lease, now).ends_at - now
 
         # A release ends the binding early, unless one of those servers may have renewed the lease afterwards.
-        is_released = is_released_now or (lease.ending.is_early and wait is None)
+        is_released = is_released_now or (lease.ending.is_early and wait_s <= 0)
         released_at = now if is_released_now else lease.ending.released_at
         ends_by_release = is_released and all(self._was_silent_at_release(peer, released_at) for peer in must_agree)
         if not ends_by_release and self.is_releasable(address, now):
@@ -245,7 +245,7 @@ class ForecastInspection(Component):
         elif not ends_by_release:  # the lease must expire, and so must any renewal by a missing server
             renewed_s = self._wait_if_lost_s(forecast.missing, replicas.index, now, lease)
             left_s = lease.expires_at + margin_s(lease) - now
-            forecast |= Forecast(wait_s=max(left_s, renewed_s, 0.0 if wait is None else wait.ends_s))
+            forecast |= Forecast(wait_s=max(left_s, renewed_s, wait_s))
 
         # ``_needs_allocator`` trusts a stopped partner to learn of a reservation at its return. That no longer holds
         # if the partner must be declared down to end the binding.

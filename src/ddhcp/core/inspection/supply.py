@@ -63,7 +63,7 @@ class SupplyInspection(Component):
         if self._is_undisturbed(now):
             rooms = [room for room in rooms if room.free < room.size]
         rooms = [room for room in rooms if not (room.free and self._has_lender(room, now))]
-        blocks = self._known_blocks() if rooms else {}
+        blocks = self._known_blocks(now) if rooms else {}
         self._reused_until = now + len(rooms) // ROOMS_PER_S
         self._open_at = {}
         for room in rooms:
@@ -95,11 +95,12 @@ class SupplyInspection(Component):
                 return True
         return False
 
-    def _known_blocks(self) -> dict[ScopeNumber, list[BlockIndex]]:
-        """Return, by scope, the blocks that this node is claiming, and some stored ones with unbound addresses."""
+    def _known_blocks(self, now: float) -> dict[ScopeNumber, list[BlockIndex]]:
+        """Return, by scope, the blocks that this node is claiming, and some stored or abandoned ones with room."""
         stored = [replicas.index for replicas in self._replica_sets.all()]
+        abandoned = [block.index for block in self._running_waits.abandoned_blocks(now)]
         by_scope: dict[ScopeNumber, list[BlockIndex]] = {}
-        for index in [*self._table.claiming, *stored]:
+        for index in [*self._table.claiming, *stored, *abandoned]:
             if self._leases.has_block(index):
                 _, leased = self._leases.usage(index)
                 if leased == self._context.pool.block_size:

@@ -89,6 +89,7 @@ class Inspection(Component):
         self._claimer = components.claimer
         self._peer_log = components.peer_log
         self._arbitration = components.arbitration
+        self._orphans = components.orphans
         self._holds = components.own_blocks.holds
         self._authority = components.authority
         self._partners = components.partners
@@ -290,6 +291,8 @@ class Inspection(Component):
         is_own = self._leases.is_own(block.index)
         offered, leased = self._leases.usage(block.index) if is_own else (None, None)
         state = self._authority.state(block.index, now) if self._leases.has_block(block.index) else None
+        # The timer of an overdue block only says when it is next checked.
+        ends_at = self._orphans.closed_until(block, now) if block.is_overdue else block.expires_at
         return BlockView(
             index=block.index,
             state=block.state.classic,
@@ -297,7 +300,7 @@ class Inspection(Component):
             claim_count=INQUIRIES if block.state is BlockState.OURS else block.claim_count,
             offered=offered,
             leased=leased,
-            timeout_s=max(0, math.ceil(block.expires_at - now)),
+            timeout_s=max(0, math.ceil(ends_at - now)),
             owner_address=block.owner_address,
             owner_name=self.name_of(block.owner_address),
             service=state.service if state is not None else "",

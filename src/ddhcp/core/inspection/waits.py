@@ -21,13 +21,14 @@ from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..authority.standing import DEMOTED
-from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, SERVED_ALONE, TAKEN_OVER, Wait
+from ..authority.waits import CLAIMED, ENDED, NO_WAIT, PARTNERS_FREE, REASONS, SERVED_ALONE, TAKEN_OVER, Wait
 from ..identity.peer import address_text
 from ..instants import LONG_AGO
-from ..state.blocks import BlockState
+from ..state.blocks import Block, BlockState
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.ledger import Row
+from ..state.peers import Peers
 from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
@@ -47,6 +48,7 @@ class WaitInspection(Component):
         self._standing = components.standing
         self._authority = components.authority
         self._arbitration = components.arbitration
+        self._orphans = components.orphans
         # By partner and subnet: when the partner's last wait there ends.
         self._partners_waits: dict[NodeIdentity, dict[str, float]] = {}
 
@@ -89,26 +91,36 @@ class WaitInspection(Component):
         index = self._context.pool.index_of(address)
         lease = self._leases.binding(address)
         replicas = self._replica_sets.get(index)
-        wait = self._wait_rules.for_partners(now)  # this one applies to all addresses
         if lease is not None and not _is_over(lease, now):
             return None  # the address is in use, not withheld
         if not self._is_subject_to_waits(address, lease, now):
             return None
-        if replicas is not None and lease is not None:
-            wait = wait.or_longer(self._wait_rules.for_binding(lease, replicas))
-        else:
-            wait = self.when_free(address, now)
-        if lease is None and self._authority.is_reserved_at_partners(address, replicas):
+        wait = self.when_free(address, now)
+        if self._authority.is_reserved_at_partners(address, replicas):
             # The host gets its address as soon as no server can be unaware of the reservation.
             wait = min(wait, self._wait_rules.for_reservation(address), key=lambda candidate: candidate.ends_at)
+        if lease is not None:
+            wait = self.while_bound(lease, now).or_longer(wait)
         scope = self._leases.plan.scope_at(address) or HOME_SCOPE
         return self._view(wait, {self.subnet_of(scope)}, now) if wait.ends_at > now else None
+
+    def while_bound(self, lease: Lease, now: float) -> Wait:
+        """Return the wait that keeps an ended binding from being freed."""
+        if not _is_over(lease, now) or not self._is_subject_to_waits(lease.address, lease, now):
+            return NO_WAIT
+        renewals = self._wait_rules.for_binding(lease, self._replica_sets.at(lease.address))
+        return self._wait_rules.for_partners(now).or_longer(renewals)
 
     def when_free(self, address: Address, now: float) -> Wait:
         """Return the wait that applies to an address while it has no binding."""
         index = self._context.pool.index_of(address)
         replicas = self._replica_sets.get(index)
         wait = self._wait_rules.for_partners(now)
+        block = self._table.get(index)
+        if replicas is None and block is not None and block.state is BlockState.CLAIMED:
+            if block.owner_address not in self._down_owners(now):
+                return wait  # the owner decides
+            return self._with_claim_waits(wait, index, now).or_longer(self._for_claim(block, now))
         if replicas is None or self._leases.allocator(address) == NOBODY:
             return self._with_claim_waits(wait, index, now)
         return self._with_allocators_wait(wait, self._leases.allocator(address), replicas)
@@ -130,6 +142,21 @@ class WaitInspection(Component):
             return wait.or_longer(self._wait_rules.for_takeover(replicas))
         recovery = self._wait_rules.for_recovery(replicas, allocator)
         return wait.or_longer(recovery) if recovery.reason is SERVED_ALONE else wait
+
+    def abandoned_blocks(self, now: float) -> list[Block]:
+        """Return the blocks that a server which is down still claims, such as a mesh node's spare blocks."""
+        owners = self._down_owners(now)
+        blocks = [block for block in self._table.known.values() if block.owner_address in owners] if owners else []
+        return [x for x in blocks if x.state is BlockState.CLAIMED and not self._leases.has_block(x.index)]
+
+    def _down_owners(self, now: float) -> set[NodeIdentity]:
+        """Return the servers that are down but have claims. A replica set also lists a node that has left as down."""
+        lost = self._down_nodes(now)
+        silent = [x for x in self._peers if x.is_down or (x.address in lost and not Peers.is_alive(x, now))]
+        return {node for node in [*[x.address for x in silent], *self._peers.retired] if node in self._table.claims_of}
+
+    def _for_claim(self, block: Block, now: float) -> Wait:
+        return Wait(CLAIMED, self._orphans.closed_until(block, now))
 
     def missing_holders(self, address: Address, now: float) -> list[NodeIdentity]:
         """Return the missing servers that may have leased an unbound address unheard, also those that are down."""
@@ -201,16 +228,19 @@ class WaitInspection(Component):
         """Describe a wait, with the partners that may have the same wait, and the lost stores that may have leases."""
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
         rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
-        lost = [self._name_of(row) for row in rows] or self._names_of_down_members(now)
+        lost = [self._name_of(row) for row in rows] or list(map(self._name_of_node, self._down_nodes(now)))
         return WaitView(
             wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), tuple(sorted(lost))
         )
 
-    def _names_of_down_members(self, now: float) -> list[str]:
-        """Name the lost servers that no ledger lists, as in a mesh."""
+    def _down_nodes(self, now: float) -> set[NodeIdentity]:
+        """Return the lost servers without asking the ledger, which lists no mesh node."""
         down = {node for each in self._replica_sets.all() for node in each.members if not each.has_live(node)}
-        down |= {peer.address for peer in self._peers if now < peer.gone_at < math.inf}
-        return [self._name_of_node(node) for node in down if node != NOBODY]
+        return down.union(self._declared_down(now)) - {NOBODY}
+
+    def _declared_down(self, now: float) -> list[NodeIdentity]:
+        """Return the peers that are down in all subnets, and whose wait still runs."""
+        return [peer.address for peer in self._peers if now < peer.gone_at < math.inf]
 
     def _name_of_node(self, node: NodeIdentity) -> str:
         peer = self._peers.get(node)
@@ -245,7 +275,7 @@ class WaitInspection(Component):
             if now < own.ends_at and self._has_free(SELF, index):
                 yield index, own
             down = [node for node in replicas.members if not replicas.has_live(node) and node != NOBODY]
-            if any(self._has_free(node, index) for node in down):
+            if any(self._has_free(node, index) or self._has_ended(node, index, now) for node in down):
                 yield index, self._wait_rules.for_takeover(replicas)
             for peer in replicas.peers:  # a long wait must stay in the status when the lost server is reinstalled
                 wait = self._wait_rules.for_recovery(replicas, peer.address)
@@ -257,15 +287,23 @@ class WaitInspection(Component):
                 for lease in leases.in_block(index):
                     if _is_over(lease, now) and self._is_subject_to_waits(lease.address, lease, now):
                         yield index, self._wait_rules.for_binding(lease, replicas)
+        for block in self.abandoned_blocks(now):
+            yield block.index, self._for_claim(block, now)
         yield from self._by_unclaimed_block(now)
 
     def _has_free(self, node: NodeIdentity, index: BlockIndex) -> bool:
         return any(map(self._leases.plan.is_in_ranges, self._leases.unbound_at(index, node)))
 
+    def _has_ended(self, node: NodeIdentity, index: BlockIndex, now: float) -> bool:
+        """Return whether a block has ended bindings that will become free addresses of a node."""
+        leases = self._leases
+        ended = [x.address for x in leases.in_block(index) if _is_over(x, now)] if leases.has_ended(index) else []
+        return any(leases.allocator(address) == node and leases.plan.is_dynamic(address) for address in ended)
+
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One sampled block stands for all of its scope."""
         plan = self._leases.plan
-        down = [peer.address for peer in self._peers if now < peer.gone_at < math.inf]
+        down = self._declared_down(now)
         if now >= self._ledger.leases_end_at and not down and not self._partners.was_taken_over:
             return  # no lost store can have leases, and no partner has served in this node's place
         missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None] + down)

@@ -128,8 +128,11 @@ class Orphans(Component):
 
         A relayed claim gets no extra time for a partition, because each relaying node would add that time again.
         """
-        until = self.leases_end_at(block)
-        return until if block.is_relayed else max(until, self.active_until(block, now))
+        return self.leases_end_at(block) if block.is_relayed else self.closed_until(block, now)
+
+    def closed_until(self, block: Block, now: float) -> float:
+        """Return until when this node allocates nothing in a peer's block, if that peer stays silent."""
+        return max(self.leases_end_at(block), self.active_until(block, now))
 
     # --- claim expiry -----------------------------------------------------------------------------
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from ...console.durations import at_most, is_endless
 from ...control_protocol import commands
-from ...core.authority.waits import ALL_FREE, ENDED, LISTS_ALL, OWN_FREE, PARTNERS_FREE, REASONS
+from ...core.authority.waits import ALL_FREE, CLAIMED_BLOCKS, ENDED, LISTS_ALL, OWN_FREE, PARTNERS_FREE, REASONS
 from ...core.inspection.forecast import Forecast
 from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.inspection.tables import Inspection
@@ -37,7 +37,9 @@ SUBJECTS = {
     PARTNERS_FREE: "The free addresses of a server that is down",
     OWN_FREE: "This server's free addresses",
     ENDED: "Expired and released addresses",
+    CLAIMED_BLOCKS: "The remaining blocks of a server that is down",
 }
+_TAKEN_OVER = (PARTNERS_FREE, ENDED, CLAIMED_BLOCKS)  # from a server that is down
 
 
 def time_left(ends_s: float) -> str:
@@ -204,7 +206,7 @@ def ended_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
 
 def takeover_text(view: RedundancyView) -> str | None:
     """Describe the waits for the addresses of the servers that are down, if there are any."""
-    kinds = _withholding(view, PARTNERS_FREE), _withholding(view, ENDED)
+    kinds = [_withholding(view, addresses) for addresses in _TAKEN_OVER]
     return " ".join(describe_waits(waits) for waits in kinds if waits) or None
 
 
@@ -231,8 +233,7 @@ def wait_findings(view: RedundancyView, needed: list[str]) -> Iterator[Finding]:
             "takeover-pending",
             text + (f" That also needs {listed(needed)} back or declared down." if needed else ""),
             view,
-            PARTNERS_FREE,
-            ENDED,
+            *_TAKEN_OVER,
         )
     if waits := _withholding(view, OWN_FREE):
         yield _wait_finding("recovering", f"{describe_waits(waits)} Known leases are renewed.", view, OWN_FREE)
