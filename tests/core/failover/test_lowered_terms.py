@@ -8,7 +8,7 @@ import pytest
 from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
-from ddhcp.core.policy import ClientClass, Policy, Profile
+from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
 from ddhcp.core.replication.lease_sync import MAX_MESH_SILENCE_S
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
@@ -107,6 +107,23 @@ def test_the_status_names_no_time_for_an_address_that_the_partner_keeps_for_the_
     assert list(pools.values()) == [math.inf]
     lan.run_for(0.02 * WEEK_S)  # the margin, after which the first server proposes the end
     assert not lan.arrive(1)
+
+
+@pytest.mark.parametrize(("raised_s", "elsewhere_s"), [(SHORT_S, SHORT_S), (WEEK_S, SHORT_S), (SHORT_S, WEEK_S)])
+def test_the_status_names_when_a_dead_partners_unclaimed_blocks_open(raised_s, elsewhere_s):
+    other = Subnet(Network(0x0A090000, 24), profile=Profile(lease_time_s=elsewhere_s))
+    lan = VirtualLan(pool=Pool(0x0A000080, 26, 4), lease_time_s=SHORT_S, policy=Policy(subnets=(other,)))
+    lan.kill(1)
+    set_lease_time(lan, raised_s)
+    lan.run_for(2 * SHORT_S - 200)
+    devices = lan.arrive(64)
+    lan.run_for(20)
+    lan.renew(devices)  # ends the short first leases
+    (wait_s,) = lan.nodes[0].subnets.supply.waits(lan.now)["10.0.0.128/26"].values()
+    lan.run_for(wait_s - 10)
+    assert not lan.boot(200)
+    lan.run_for(15)
+    assert lan.boot(200)
 
 
 def test_a_long_renewal_that_a_crash_has_kept_from_the_partner_is_sent_before_its_term_stops_counting():

@@ -32,7 +32,6 @@ from ..state.component import Component
 from ..state.failover_times import margin_s
 from ..state.lease import KEPT, LEASED, SELF, Lease
 from ..state.ledger import Loss
-from ..state.peers import Peers
 from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY
 from ..wiring import Components
@@ -154,7 +153,6 @@ class ForecastInspection(Component):
         """
         missing = self._missing_partners()
         stored = index if index is not None and self._leases.has_block(index) else None
-        is_unclaimed = index is not None and stored is None
         ends = []
         for peer in missing:
             down_at = self._timer_ends_at(peer, stored, now)
@@ -163,9 +161,9 @@ class ForecastInspection(Component):
             lacks_copy = self._lacks_copy([each.address for each in missing])
             loss = self._losses.by_timer(peer.address, down_at, lacks_copy=lacks_copy)
             ends_at = self._times.wait_ends_at(self._ledger.present(peer.address), loss, index)
-            if is_unclaimed and not self._standing.is_back_from_stop:
+            if index is not None and stored is None and not self._standing.is_back_from_stop:
                 # A partner's right to unclaimed blocks ends when no claim of that partner can still run.
-                ends_at = min(ends_at, max(down_at, Peers.active_until(peer, self._context.silence_s)))
+                ends_at = min(ends_at, self._arbitration.arbitrates_until(peer, index))
             ends.append(ends_at)
         return max(ends, default=math.inf) - now
 
@@ -322,7 +320,7 @@ class ForecastInspection(Component):
     def _timer_s(self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float) -> float:
         """Return the seconds until the timer counts the missing ``nodes`` as down for a block.
 
-        A stored block follows its subnet's timer. An unclaimed block waits until they are down in all subnets.
+        A stored block follows its subnet's timer. An unclaimed block waits at most until they are down in all subnets.
         """
         stored = index if index is not None and self._leases.has_block(index) else None
         ends = [self._detector.down_at(peer, stored) for peer in self._missing_partners() if peer.address in nodes]
