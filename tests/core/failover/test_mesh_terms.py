@@ -201,3 +201,14 @@ def test_a_lowering_does_not_end_the_consent_of_a_node_that_has_used_it_unheard(
     fill(mesh)
     assert used
     assert used.isdisjoint(mesh.disks[1].blocks)
+
+
+@pytest.mark.parametrize("edit", [reload, restart_cleanly])
+def test_a_renewal_just_before_a_lowering_counts_if_the_shorter_ack_is_lost(edit):
+    mesh = lived_in(lease_s=4000)
+    mesh.run_for(1900)
+    assert renew(mesh, 15) == {4000}
+    edit(mesh, lease_time_s=SHORT_S)
+    assert renew(mesh) == {SHORT_S}
+    mesh.run_for(3500)
+    assert fill(mesh) == SIZE - 8
