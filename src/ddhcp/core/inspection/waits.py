@@ -121,7 +121,7 @@ class WaitInspection(Component):
             if block.owner_address not in self._down_owners(now):
                 return wait  # the owner decides
             return self._with_claim_waits(wait, index, now).or_longer(self._for_claim(block, now))
-        if replicas is None or self._leases.allocator(address) == NOBODY:
+        if replicas is None or not replicas.epoch or self._leases.allocator(address) == NOBODY:
             return self._with_claim_waits(wait, index, now)
         return self._with_allocators_wait(wait, self._leases.allocator(address), replicas)
 
@@ -275,7 +275,7 @@ class WaitInspection(Component):
             if now < own.ends_at and self._has_free(SELF, index):
                 yield index, own
             down = [node for node in replicas.members if not replicas.has_live(node) and node != NOBODY]
-            if any(self._has_free(node, index) or self._has_ended(node, index, now) for node in down):
+            if any(self._has_free(node, index) for node in down):
                 yield index, self._wait_rules.for_takeover(replicas)
             for peer in replicas.peers:  # a long wait must stay in the status when the lost server is reinstalled
                 wait = self._wait_rules.for_recovery(replicas, peer.address)
@@ -284,9 +284,8 @@ class WaitInspection(Component):
             # Ended bindings are withheld while a lost server may have renewed them.
             has_loss = replicas.lost_at > LONG_AGO or now < self._ledger.leases_end_at
             if has_loss and leases.has_ended(index):
-                for lease in leases.in_block(index):
-                    if _is_over(lease, now) and self._is_subject_to_waits(lease.address, lease, now):
-                        yield index, self._wait_rules.for_binding(lease, replicas)
+                for wait in self._for_ended(replicas, down, now):
+                    yield index, wait
         for block in self.abandoned_blocks(now):
             yield block.index, self._for_claim(block, now)
         yield from self._by_unclaimed_block(now)
@@ -294,11 +293,15 @@ class WaitInspection(Component):
     def _has_free(self, node: NodeIdentity, index: BlockIndex) -> bool:
         return any(map(self._leases.plan.is_in_ranges, self._leases.unbound_at(index, node)))
 
-    def _has_ended(self, node: NodeIdentity, index: BlockIndex, now: float) -> bool:
-        """Return whether a block has ended bindings that will become free addresses of a node."""
-        leases = self._leases
-        ended = [x.address for x in leases.in_block(index) if _is_over(x, now)] if leases.has_ended(index) else []
-        return any(leases.allocator(address) == node and leases.plan.is_dynamic(address) for address in ended)
+    def _for_ended(self, replicas: ReplicaSet, down: list[NodeIdentity], now: float) -> Iterator[Wait]:
+        """Yield the waits of a block's ended bindings, and the takeover from the ``down`` members if that is later."""
+        takeover = self._wait_rules.for_takeover(replicas) if replicas.epoch else NO_WAIT  # none without a claim
+        for lease in self._leases.in_block(replicas.index):
+            if _is_over(lease, now) and self._is_subject_to_waits(lease.address, lease, now):
+                renewals = self._wait_rules.for_binding(lease, replicas)
+                yield renewals
+                if renewals.ends_at < takeover.ends_at and self._leases.allocator(lease.address) in down:
+                    yield takeover
 
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One sampled block stands for all of its scope."""
