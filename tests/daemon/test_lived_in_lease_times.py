@@ -155,6 +155,7 @@ def check_timer(site, down_at, subnets, promised_at):
     assert not site.waits("unreplicated")
     site.live_until(down_at + 1)
     assert site.waits("unreplicated") == dict.fromkeys(subnets, near(promised_at))
+    assert "back or declared down" not in str(site.status())
 
 
 def check_reuse(site, down_at):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from ddhcp.console.durations import at_most
 from ddhcp.core import events as e
 from ddhcp.core.membership.persisted_peers import MAX_SILENCE_STEP_S, MESH_CHECK_S
 from ddhcp.core.policy import ClientClass, Policy, Profile
@@ -145,3 +146,14 @@ def test_an_expired_address_also_waits_with_the_free_ones_of_its_allocator():
     mesh.run_until(ends["renewals"])
     fill(mesh)
     check_first_leased_at(mesh, address, ends["unreplicated"])
+
+
+def test_unanswered_clients_are_reported_with_the_wait_that_ends_first():
+    mesh = lived_in(2, HOUR_S)
+    mesh.arrive(0, gap_s=10)  # leaves free addresses in a replicated block
+    mesh.stopped.add(0)
+    mesh.feed(1, e.DeclarePeerDown(mesh.addresses[0]))
+    fill(mesh)
+    ends = waits(mesh)
+    assert ends["unreplicated"] < ends["served-alone"]
+    assert f"for another {at_most(ends['unreplicated'] - mesh.now)}," in str(problems(mesh, 1)["clients-unanswered"])

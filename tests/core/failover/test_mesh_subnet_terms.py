@@ -216,3 +216,12 @@ def test_the_status_names_the_timer_of_each_subnet():
     (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
     named = [mesh.now + left_s for left_s in [*dict(dead.sooner).values(), dead.ends_s]]
     assert named == pytest.approx(sorted(set(down_at.values())), abs=MARGIN_S)
+
+
+def test_a_forecast_names_the_timer_of_its_own_subnet():
+    mesh = Mesh()
+    down_at = kill(mesh)
+    mesh.live_until(mesh.now + 800)
+    address = next(x.held[0] for x in mesh._renews_at if x.at == 0 and x.valid_s == LEASE_S["guests"])
+    forecast = mesh.nodes[1].inspect.forecast.at(address, mesh.now)
+    assert mesh.now + forecast.timer_s == pytest.approx(down_at["guests"], abs=MARGIN_S)

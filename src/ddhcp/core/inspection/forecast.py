@@ -323,7 +323,8 @@ class ForecastInspection(Component):
         A stored block follows its subnet's timer. An unclaimed block waits at most until they are down in all subnets.
         """
         stored = index if index is not None and self._leases.has_block(index) else None
-        ends = [self._detector.down_at(peer, stored) for peer in self._missing_partners() if peer.address in nodes]
+        peers = [peer for peer in map(self._peers.get, nodes) if peer is not None and peer.is_unreachable]
+        ends = [self._detector.down_at(peer, stored) for peer in peers]
         return max([now, *ends]) - now
 
     def _wait_if_lost_s(

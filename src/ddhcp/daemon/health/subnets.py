@@ -72,10 +72,14 @@ def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
     return list(dict.fromkeys(node.subnets.room.name_of(scope) for room in rooms for scope in room.scopes))
 
 
+def wait_subnets(node: Node, rooms: Sequence[Room]) -> set[str]:
+    """Name the subnets of some links as the waits list them."""
+    return {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
+
+
 def shortage_remedy(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
     """Say what would free addresses in these full or nearly full pools."""
-    subnets = {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
-    if text := ended_wait_text(redundancy, subnets):
+    if text := ended_wait_text(redundancy, wait_subnets(node, rooms)):
         return text
     if missing := takeover_needs(redundancy):
         return (

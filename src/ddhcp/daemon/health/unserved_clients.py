@@ -18,8 +18,8 @@ from .findings import LOST_CONTACT, SHORTAGES, Impact
 from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .redundancy import label, partners_waits
 from .remedies import Remedy
-from .subnets import networks_of, room_of, shortage_remedy
-from .waits import WHEN_TO_END, can_be_ended, time_left
+from .subnets import networks_of, room_of, shortage_remedy, wait_subnets
+from .waits import WHEN_TO_END, can_be_ended, shortage_s, time_left
 
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
 _RATE_LIMITED = "a rate limit drops the requests. Find the host that floods this server, or raise the [limits]"
@@ -92,7 +92,7 @@ def _unanswered(
         cause = f"no address is free in {listed(subnets)}. {shortage_remedy(node, full, redundancy)}"
         is_failing = False  # the finding "pool-full" sets the level, by whether all subnets are full
     else:
-        cause, remedies = _why_free_ones_are_unusable(sum(each.free for each in rooms), redundancy)
+        cause, remedies = _why_free_ones_are_unusable(sum(x.free for x in rooms), wait_subnets(node, rooms), redundancy)
     return finding(
         "clients-unanswered",
         f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
@@ -105,7 +105,7 @@ def _unanswered(
     )
 
 
-def _why_free_ones_are_unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]:
+def _why_free_ones_are_unusable(free: int, subnets: set[str], redundancy: RedundancyView) -> tuple[str, list[Remedy]]:
     """Say why new clients get no address although ``free`` are unused, and what helps.
 
     The causes are tried in turn: an unreachable peer, a peer that has lost its store, a wait on this server, and a wait
@@ -126,8 +126,7 @@ def _why_free_ones_are_unusable(free: int, redundancy: RedundancyView) -> tuple[
     for peer in redundancy.peers:
         if peer.phase == RECOVERING and peer.ends_s and not is_recovering_here:
             return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
-    # This server's own free addresses end the shortage. So the time of a takeover is given only if those have no wait.
-    if left_s := max(redundancy.recovering_s, redundancy.unconfirmed_s) or redundancy.takeover_s:
+    if left_s := shortage_s(redundancy, subnets):
         remedy = WHEN_TO_END if can_be_ended(redundancy) else "The wait ends by itself"
         return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {remedy}", []
     if elsewhere := partners_waits(redundancy):

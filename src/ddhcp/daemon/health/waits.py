@@ -204,6 +204,17 @@ def ended_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
     return f"{SUBJECTS[ENDED]} there are withheld {time_left(waits[0].ends_s)}. {WHEN_TO_END}"
 
 
+def shortage_s(view: RedundancyView, subnets: set[str]) -> float:
+    """Return the seconds until the end of a wait frees unused addresses in ``subnets``; 0 if no wait withholds any."""
+    waits = [wait for wait in view.waits if not subnets.isdisjoint(wait.subnets)]
+
+    def first_s(*kinds: str) -> float:
+        return min((wait.ends_s for wait in waits if REASONS[wait.reason].addresses in kinds), default=0.0)
+
+    # A wait for this server's own free addresses also delays a takeover.
+    return max(first_s(OWN_FREE), view.unconfirmed_s) or first_s(PARTNERS_FREE, CLAIMED_BLOCKS)
+
+
 def takeover_text(view: RedundancyView) -> str | None:
     """Describe the waits for the addresses of the servers that are down, if there are any."""
     kinds = [_withholding(view, addresses) for addresses in _TAKEN_OVER]
@@ -229,6 +240,8 @@ def wait_findings(view: RedundancyView, needed: list[str]) -> Iterator[Finding]:
             "unconfirmed", f"{describe_waits(waits)} Contact with the partners ends the wait.", view, ALL_FREE
         )
     if text := takeover_text(view):
+        # A subnet's timer counts a partner as down there, while it is still unreachable elsewhere.
+        needed = [name for name in needed if not any(name in wait.lost for wait in view.waits)]
         yield _wait_finding(
             "takeover-pending",
             text + (f" That also needs {listed(needed)} back or declared down." if needed else ""),
