@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Node
+from ddhcp.core import Node, dotted
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
@@ -13,6 +13,7 @@ from ddhcp.core.pool import Pool
 from ddhcp.core.replication.lease_sync import MAX_MESH_SILENCE_S
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.core.state.terms import LEAD, STORED, with_kind
+from support.api_host import Host
 from support.mesh_edits import MESH_DEVICES, lived_in, reload, renew, restart, running
 from support.virtual_lan import VirtualLan
 from support.virtual_mesh import MESH, VirtualMesh
@@ -105,6 +106,7 @@ def test_the_status_names_no_time_for_an_address_that_the_partner_keeps_for_the_
     lan.run_for(2 * SHORT_S)
     (pools,) = lan.nodes[0].subnets.supply.waits(lan.now).values()
     assert list(pools.values()) == [math.inf]
+    assert "would have run" not in str(Host(lan, 0).ask("explain", subject=dotted(lan.held[devices[0]])))
     lan.run_for(0.02 * WEEK_S)  # the margin, after which the first server proposes the end
     assert not lan.arrive(1)
 

@@ -366,7 +366,8 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
                 "server is back, or at most for a lease time after it is declared down."
             )
         case "kept":
-            rest = f" The lease would have run for another {left}." if left_s >= 1 else ""
+            is_early = lease.released_at is not None and left_s >= 1  # after an expiry, only a margin is left
+            rest = f" The lease would have run for another {left}." if is_early else ""
             return (
                 f"The lease of {address} to {who} has ended here. Another server may have renewed it, so the "
                 "address is kept for that client until the servers agree, or at most for a lease time after one is "
