@@ -6,10 +6,12 @@ from itertools import count
 
 import pytest
 
+from ddhcp.console.durations import at_most
 from ddhcp.core import events as e
 from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Subnet, Subnet6
 from ddhcp.core.pool import Pool
 from ddhcp.dhcp import constants as c
+from support.api_host import problems
 from support.dhcp6 import NA, PD, Lan6, addresses, prefix
 from support.mesh_edits import reload, restart_cleanly
 from support.swarm_helpers import message
@@ -225,3 +227,16 @@ def test_a_forecast_names_the_timer_of_its_own_subnet():
     address = next(x.held[0] for x in mesh._renews_at if x.at == 0 and x.valid_s == LEASE_S["guests"])
     forecast = mesh.nodes[1].inspect.forecast.at(address, mesh.now)
     assert mesh.now + forecast.timer_s == pytest.approx(down_at["guests"], abs=MARGIN_S)
+
+
+def test_unanswered_clients_are_reported_with_a_wait_of_their_own_subnet():
+    mesh = Mesh()
+    kill(mesh)
+    mesh.retire(0, at=1)
+    mesh.live_until(mesh.now + 620)  # the lead time is the same in all subnets
+    mesh.fill("relayed")
+    assert not any(mesh.admit("relayed", 1) for _ in range(6))
+    waits = [wait for wait in mesh.nodes[1].inspect.redundancy(mesh.now).waits if wait.reason != "renewals"]
+    first_s = min(wait.ends_s for wait in waits if str(RELAYED) in wait.subnets)
+    assert waits[-1].ends_s < first_s
+    assert f"for another {at_most(first_s)}," in str(problems(mesh, 1)["clients-unanswered"])

@@ -13,7 +13,7 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from typing import Final
 
-from ...primitives.identifiers import Address
+from ...primitives.identifiers import Address, ScopeNumber
 from ..identity.peer import address_text
 from ..membership.foreign_servers import ForeignServerView
 from ..membership.rivals import RivalView
@@ -48,7 +48,7 @@ class Unserved:
 
     ``reason``: the most frequent one, as in the decision log. ``chaddr``: the latest client with that reason.
     ``seconds``: the longest wait. ``is_failing``: this node is the cause, and at least half of the clients that
-    recently wanted an address got none.
+    recently wanted an address got none. ``scopes``: the pools in which they have asked, as far as that is known.
     """
 
     clients: int
@@ -56,6 +56,7 @@ class Unserved:
     chaddr: bytes
     seconds: float
     is_failing: bool
+    scopes: frozenset[ScopeNumber]
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,7 +198,9 @@ class ServiceInspection(Component):
         for key, _ in clients:
             client6 = self._slots.client(key)
             devices.add(client6.duid if client6 else key)
-        return Unserved(len(devices), reason, chaddr, seconds, is_failing=failed >= max(1, served))
+        wanted_in = {decision.wanted_in for key, _ in clients for decision in self._decisions.of(key)}
+        scopes = frozenset([x for x in map(self._leases.plan.scope_at, filter(None, wanted_in)) if x is not None])
+        return Unserved(len(devices), reason, chaddr, seconds, is_failing=failed >= max(1, served), scopes=scopes)
 
     def _is_leased_since(self, chaddr: bytes, since: float) -> bool:
         """Return whether a replica has granted the client a lease at about ``since`` or later."""

@@ -16,7 +16,7 @@ from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
 from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .redundancy import takeover_needs
-from .waits import ended_wait_text
+from .waits import taken_wait_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -79,7 +79,7 @@ def wait_subnets(node: Node, rooms: Sequence[Room]) -> set[str]:
 
 def shortage_remedy(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
     """Say what would free addresses in these full or nearly full pools."""
-    if text := ended_wait_text(redundancy, wait_subnets(node, rooms)):
+    if text := taken_wait_text(redundancy, wait_subnets(node, rooms)):
         return text
     if missing := takeover_needs(redundancy):
         return (

@@ -64,6 +64,7 @@ def _unanswered(
 ) -> Finding:
     """Say why clients get no reply, and what helps. ``rooms``: the groups of pools that serve the same clients."""
     what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
+    rooms = [each for each in rooms if not found.scopes.isdisjoint(each.scopes)] or rooms
     subnets: list[str] = []
     remedies: list[Remedy] = []
     # These three values are for a shortage of addresses. The other cases replace them.

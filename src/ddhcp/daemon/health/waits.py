@@ -196,12 +196,14 @@ def _withholding(view: RedundancyView, addresses: str) -> list[WaitView]:
     return [wait for wait in view.waits if REASONS[wait.reason].addresses == addresses]
 
 
-def ended_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
-    """If a wait withholds expired and released addresses in ``subnets``, say for how long; else return None."""
-    waits = [wait for wait in _withholding(view, ENDED) if not subnets.isdisjoint(wait.subnets)]
-    if not waits:
-        return None
-    return f"{SUBJECTS[ENDED]} there are withheld {time_left(waits[0].ends_s)}. {WHEN_TO_END}"
+def taken_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
+    """If a wait withholds addresses that count as taken in ``subnets``, say for how long; else return None."""
+    waits = [wait for wait in view.waits if not subnets.isdisjoint(wait.subnets)]
+    if ended := [wait for wait in waits if REASONS[wait.reason].addresses == ENDED]:
+        return f"{SUBJECTS[ENDED]} there are withheld {time_left(ended[0].ends_s)}. {WHEN_TO_END}"
+    if claimed := [wait for wait in waits if REASONS[wait.reason].addresses == CLAIMED_BLOCKS]:
+        return f"{SUBJECTS[CLAIMED_BLOCKS]} are withheld {time_left(claimed[0].ends_s)}"
+    return None
 
 
 def shortage_s(view: RedundancyView, subnets: set[str]) -> float:
