@@ -106,7 +106,9 @@ def test_the_status_names_no_time_for_an_address_that_the_partner_keeps_for_the_
     lan.run_for(2 * SHORT_S)
     (pools,) = lan.nodes[0].subnets.supply.waits(lan.now).values()
     assert list(pools.values()) == [math.inf]
-    assert "would have run" not in str(Host(lan, 0).ask("explain", subject=dotted(lan.held[devices[0]])))
+    explained = str([Host(lan, 0).ask("explain", subject=dotted(address)) for address in lan.held.values()])
+    assert "has ended here" in explained
+    assert "would have run" not in explained
     lan.run_for(0.02 * WEEK_S)  # the margin, after which the first server proposes the end
     assert not lan.arrive(1)
 
