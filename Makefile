@@ -15,7 +15,7 @@ FLOOD_TEST := tests/netns/test_client_flood.py
 # These only compute, and have no timeouts, so .ci/run lets them fill the pauses of the others.
 MODEL_TESTS := tests/model tests/sim tests/core
 # test-compiled runs these on the compiled build, so test-packages does not repeat their slow tests on the sources.
-COMPILED_TESTS := tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
+COMPILED_TESTS := tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/settings tests/setup tests/store tests/scenarios
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
@@ -177,9 +177,9 @@ test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newe
 	@tools/unpack test
 	@build/newest/bin/python -m pytest $(PYTEST_ARGS) \
 		tests/netns/test_setup.py::test_several_interfaces_later_switches_and_a_purge \
-		tests/packaging/test_install.py tests/daemon/test_setup_parts.py tests/daemon/test_etcd_tls.py \
-		tests/daemon/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
-		tests/daemon/test_http_settings.py::test_bad_certificates_are_explained
+		tests/packaging/test_install.py tests/setup/test_setup_parts.py tests/daemon/registry/test_etcd_tls.py \
+		tests/daemon/http/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
+		tests/daemon/http/test_http_settings.py::test_bad_certificates_are_explained
 
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
 	@tools/unpack test slow

@@ -39,7 +39,7 @@ WITHOUT_NAMESPACES = {
     Path(__file__).parent / name
     for name in (
         "core", "ctl", "dhcp", "dhcp6", "fuzz", "plan", "scenarios", "sim", "swarm",
-        "daemon/test_http_schema.py", "test_log_events.py",
+        "daemon/http/test_http_schema.py", "test_log_events.py",
     )
 }  # fmt: skip
 SLOW_MODULE = re.compile(r"^pytestmark = .*pytest\.mark\.slow", re.MULTILINE)

@@ -43,7 +43,7 @@ PARTS = {
     ),
     "store": Part(
         "store/changes.py store/committer.py store/database.py store/lease_rows.py daemon/shared_config/storage.py",
-        "daemon/test_store*.py daemon/test_config_file.py daemon/test_durability.py",
+        "store/test_store*.py daemon/shared_config/test_config_file.py store/test_durability.py",
     ),
     "granting": Part(
         "core/bindings/granting.py core/bindings/lead_time.py",

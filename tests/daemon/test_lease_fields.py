@@ -22,7 +22,7 @@ of step 6 need your own test. To add a field, follow ``fqdn_flags``:
 6. Show. Add it to ``LeaseFields`` in ``control_protocol/replies.py``, and to ``lease_row`` in ``daemon/rows.py``.
    Render it with ``plain()`` in ``Lease`` of ``daemon/http/static/pages/device.js``.
 7. Describe step 4 under SYNC, step 5 under "Details in a client list" in the wire formats, and the new store format in
-   the changelog. Raise its number in ``tests/daemon/test_history.py``, and run ``make docs``.
+   the changelog. Raise its number in ``tests/daemon/history/test_history.py``, and run ``make docs``.
 """
 
 from __future__ import annotations

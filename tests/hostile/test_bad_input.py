@@ -1,6 +1,6 @@
 """Known malicious and malformed DHCP input. Drops are counted by reason, and the next client is still served.
 
-Bad store rows, control requests and configuration files are tested in tests/daemon.
+Bad store rows, control requests and configuration files are tested in tests/store, daemon and settings.
 """
 
 from __future__ import annotations

@@ -11,8 +11,8 @@ are three causes of delay:
 Example: partner B is unreachable, and the operator reserves a free address whose allocator is B. The forecast is
 ``missing={B}`` and a ``wait_s`` of B's lead time: B must return, or be declared down and that time must pass.
 
-A forecast is an upper bound, and no decision depends on it. ``tests/daemon/test_delayed_edits.py`` compares forecasts
-with what clients get.
+A forecast is an upper bound, and no decision depends on it. ``tests/daemon/api/test_delayed_edits.py`` compares
+forecasts with what clients get.
 """
 
 from __future__ import annotations

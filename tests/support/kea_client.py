@@ -5,9 +5,9 @@ from __future__ import annotations
 import base64
 
 import pytest
-from served_cluster import WRITE, ServedCluster
 
 from support.cluster import pass_time
+from support.served_cluster import WRITE, ServedCluster
 from support.two_subnets import POLICY
 
 LAN_ID, LAB_ID = 41943040, 41943552

@@ -12,7 +12,7 @@ from ddhcp.core.views import BlockView, NodeView
 from ddhcp.daemon.control_socket import classic_output
 from ddhcp.daemon.control_socket.classic_output import CLASSIC_STATISTICS, blocks_text, options_text, statistics_text
 
-CAPTURES = Path(__file__).parent.parent / "captures"
+CAPTURES = Path(__file__).parents[2] / "captures"
 NODE = NodeView(
     node_id=bytes.fromhex("622e9730e4090000"),
     prefix=0x0A008000,

@@ -18,7 +18,7 @@ from support.virtual_lan import FIRST_SERVER, VirtualLan
 
 pytestmark = pytest.mark.slow
 
-RULES = Path(__file__).parents[2] / "packaging" / "prometheus" / "ddhcp.rules.yml"
+RULES = Path(__file__).parents[3] / "packaging" / "prometheus" / "ddhcp.rules.yml"
 PEER_UNREACHABLE, UNREPLICATED = "DdhcpPeerUnreachable", "DdhcpLeasesUnreplicated"
 
 

@@ -18,7 +18,7 @@ from support.certificates import make_certificate
 from support.receivers import PASSWORD, MailServer, WebServer
 
 MESSAGE = Message("[ddhcp] Küche: Test", "<b>cellar</b> said [Errno 28] No space", "warning")
-UNPACKED = Path(__file__).resolve().parents[2] / "build/programs/root"
+UNPACKED = Path(__file__).resolve().parents[3] / "build/programs/root"
 
 
 @pytest.fixture(params=["locked", pytest.param("Debian's", marks=pytest.mark.slow)])

@@ -5,11 +5,11 @@ from __future__ import annotations
 from urllib.parse import quote
 
 import pytest
-from served_cluster import NAMELESS, ServedCluster
 
 from ddhcp.daemon.http.routes import ENDPOINTS
 from support.api_host import lease
 from support.cluster import PHONE, PRINTER, pass_time
+from support.served_cluster import NAMELESS, ServedCluster
 
 NEW = "02:00:00:00:09:09"
 

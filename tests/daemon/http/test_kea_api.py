@@ -8,8 +8,6 @@ from ipaddress import IPv4Address
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from kea_client import LAB_ID, LAN_ID, Kea, kea
-from served_cluster import READ
 
 from ddhcp.core import dotted
 from ddhcp.daemon.http.access import Access
@@ -19,6 +17,8 @@ from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from support.api_host import SERVER_ID, client, lease
 from support.cluster import PHONE, PRINTER, pass_time, reload
+from support.kea_client import LAB_ID, LAN_ID, Kea, kea
+from support.served_cluster import READ
 from support.two_subnets import LAB, LAN, POLICY, offer
 
 __all__ = ["kea"]  # fixtures

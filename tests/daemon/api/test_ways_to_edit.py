@@ -11,7 +11,6 @@ from ipaddress import IPv4Address, IPv6Address
 import pytest
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
-from kea_client import LAN_ID, kea  # noqa: F401
 
 from ddhcp.daemon.api.forms.fields import FORMS
 from ddhcp.daemon.links import interfaces
@@ -19,6 +18,7 @@ from ddhcp.dhcp.constants import OPT_HOSTNAME
 from ddhcp.settings.render import example_value
 from ddhcp.settings.value_types import toml
 from support.cluster import reload
+from support.kea_client import LAN_ID, kea  # noqa: F401
 from support.lived_in.network import GUESTS, HOME, PREFIX, newcomer
 from support.lived_in.virtual import LivedInLan
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from served_cluster import ServedCluster
 
 from ddhcp.core import dotted
 from ddhcp.daemon.shared_config.entries import is_basic_record
 from ddhcp.swarm import KeyRing
 from support.api_host import CONFIG, lease
 from support.cluster import KEY, KEYED, PHONE, PRINTER, pass_time, unconfirmed
+from support.served_cluster import ServedCluster
 from support.two_subnets import LAB, LAN, POLICY, offer
 
 HOST = f"/hosts/{PRINTER}"

@@ -19,7 +19,7 @@ from ddhcp.daemon.health.findings import FINDINGS, STATUS_FINDINGS
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 RULES = ROOT / "packaging" / "prometheus" / "ddhcp.rules.yml"
 DASHBOARD = ROOT / "packaging" / "grafana" / "ddhcp.json"
 DOCUMENT = ROOT / "docs/how-to/metrics.md"

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from served_cluster import ServedCluster
 
 from ddhcp.settings import parse, render
 from support.api_host import lease
 from support.cluster import PHONE, PRINTER
+from support.served_cluster import ServedCluster
 
 HOST = f"/hosts/{PRINTER}"
 LABEL = 'Télé "du" salon \\ #1'

@@ -10,7 +10,6 @@ import re
 from pathlib import Path
 
 import pytest
-from served_cluster import ACCESS, READ, WRITE, ServedCluster
 
 from ddhcp.console.errors import StartError
 from ddhcp.core import events as e
@@ -27,6 +26,7 @@ from ddhcp.testbed.waiting import wait_until
 from support import keyed_swarm
 from support.api_host import CONFIG, client, lease
 from support.cluster import Cluster, pass_time, reload
+from support.served_cluster import ACCESS, READ, WRITE, ServedCluster
 
 
 def basic(token: str) -> str:

@@ -9,7 +9,7 @@ from ddhcp.daemon.http.openapi import description
 from support.api_host import CONFIG, Host
 from support.virtual_swarm import VirtualSwarm
 
-TEXT = (Path(__file__).parents[2] / "docs/reference/api.md").read_text()
+TEXT = (Path(__file__).parents[3] / "docs/reference/api.md").read_text()
 
 
 def test_every_path_is_documented_and_no_other() -> None:
