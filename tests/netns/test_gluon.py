@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 
 import pytest
 
+from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.openwrt import configure_gluon, started
 
 pytestmark = [pytest.mark.netns, pytest.mark.needs("ip")]
 
@@ -58,6 +61,35 @@ def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh)
     mesh.clients.release(client)
     wait_until(lambda: node.leased() == 0, PATIENCE_S, "the release")
     assert "pool-elsewhere" not in node.read_log()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_key", [False, True])
+def test_a_new_node_lists_its_clients_only_with_a_key(make_mesh, has_key, tmp_path):
+    site = "prefix4 = '10.0.0.0/20', next_node = {ip4 = '10.0.0.1'}, ddhcpd = {range = '10.0.4.0/22'}"
+    flags = started(configure_gluon(site)["ddhcpd"], tmp_path)[1:]
+    key, file = tmp_path / "key", tmp_path / "own.toml"
+    key.write_text("a key for all of these nodes")
+    key.chmod(0o600)
+    with_key = f'swarm.key-file = "{key}"'
+    file.write_text(with_key if has_key else "")
+    common = ("-L", "-t", "2", "--store", "memory", "-F", str(file))
+    mesh = make_mesh(2)
+    run(mesh.network.require_realm(0), BRIDGE + NEXT_NODE + "ip link set server0 master br-client")
+    node = mesh.start(0, *flags, *common)
+    other = Daemon(mesh.start(1, "-S", "-i", "server0", "-b", "2", "-N", "10.0.4.0/22", *common).socket)
+    address = mesh.wait_for_lease(mesh.join(0, UDHCPC), PATIENCE_S)
+    file.write_text(with_key)  # a key that is not in use before the next start opens nothing
+    node.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: "reload" in node.read_log(), PATIENCE_S, "the reload")
+
+    def answer():
+        reply = other.ask("leases", everywhere=True)
+        places = [(row["address"], row["node"] is not None) for row in reply["leases"]]
+        return places, [each["why"] for each in reply["nodes"]["missing"]]
+
+    expected = ([(address, True)], []) if has_key else ([], ["private"])
+    wait_until(lambda: answer() == expected, PATIENCE_S, "the answer")
 
 
 @pytest.mark.slow

@@ -212,5 +212,26 @@ def test_settings_that_leave_the_site_return_to_their_defaults(earlier: tuple[st
     assert sorted(upgraded) == sorted(started(configure_gluon(SITE)["ddhcpd"], tmp_path))
 
 
+SERVING = "enabled = '1', block_network = '10.8.0.0/18'"
+RULES = "ddhcp_peers = {name = 'ddhcp_peers'}"
+
+
+@pytest.mark.parametrize(
+    ("section", "node", "needs_key"),
+    [
+        pytest.param("", {}, True, id="new"),
+        pytest.param("", {"earlier": (SITE,)}, True, id="new, then upgraded"),
+        pytest.param("", {"before": SERVING}, True, id="from ddhcpd"),
+        pytest.param("", {"before": SERVING, "rules": RULES, "earlier": (SITE,)}, False, id="from 0.8"),
+        pytest.param("share_needs_key = true", {"before": SERVING, "rules": RULES}, True, id="from 0.8, by choice"),
+        pytest.param("share_needs_key = false", {}, False, id="new, by choice"),
+        pytest.param("", {"earlier": (f"{SITE}, ddhcpd = {{share_needs_key = false}}",)}, True, id="choice removed"),
+    ],
+)
+def test_which_gluon_nodes_list_clients_only_with_a_key(section, node, needs_key, tmp_path: Path) -> None:
+    files = configure_gluon(f"{SITE}, ddhcpd = {{{section}}}", **node)
+    assert ("--share-needs-key" in started(files["ddhcpd"], tmp_path)) == needs_key
+
+
 def test_a_node_stops_serving_when_ipv4_leaves_the_site(tmp_path: Path) -> None:
     assert started(configure_gluon("", earlier=(SITE,))["ddhcpd"], tmp_path) == []

@@ -58,7 +58,10 @@ _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
     ),
     (
         "swarm",
-        (schema.NODE_NAME, schema.KEY_FILE, schema.KEY_MODE, schema.PEERS, schema.REPLICAS, schema.REGISTRY_ENDPOINTS),
+        (
+            schema.NODE_NAME, schema.KEY_FILE, schema.KEY_MODE, schema.SHARE_NEEDS_KEY, schema.PEERS, schema.REPLICAS,
+            schema.REGISTRY_ENDPOINTS,
+        ),
     ),
     ("DHCP", (schema.HOOK, schema.HOOK_EVENTS)),
     ("names", (names.FILE, names.DOMAIN)),

@@ -341,7 +341,7 @@ def _make_parts(
         service=service,
         writer=writer,
         registry=registry,
-        shares_clients=settings[schema.SHARE_CLIENTS],
+        shares_clients=schema.shares_clients(settings),
         config=shared,
         # Without a configuration file, clients get only the options that flags give, as with the C daemon ddhcpd.
         detect_defaults=detect_network_defaults if settings.file else None,

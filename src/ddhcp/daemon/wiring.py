@@ -374,7 +374,7 @@ class Parts:
         self.shared_config.finish_reload()
         keys = self.cluster.rotation.configure(change.config.keys)
         self._reconfigure(self.shared_config.effective.settings, replace(change.config, keys=keys), now)
-        self.cluster.shares_leases = change.settings[schema.SHARE_CLIENTS]
+        self.cluster.shares_leases = schema.shares_clients(change.settings)
         if self.hooks is not None:
             self.hooks.command = change.hook
             self.hooks.events = frozenset(change.settings[schema.HOOK_EVENTS])

@@ -217,6 +217,12 @@ SHARE_CLIENTS = Setting(
     "Let other servers list this server's leases. Without a key, any host on the server link can list them",
     reloadable=True,
 )  # fmt: skip
+SHARE_NEEDS_KEY = Setting(
+    "swarm.share-needs-key", BOOLEAN, False,
+    "Without a key, act as if `swarm.share-clients` were false. For a server link that clients can reach",
+    flags=("--share-needs-key",), flag_value=True, flag_help="list leases only to servers that have the key",
+    reloadable=True,
+)  # fmt: skip
 
 SHARED_CONFIG = Setting(
     "swarm.shared-config", BOOLEAN, True,
@@ -465,8 +471,8 @@ SETTINGS: tuple[Setting[object], ...] = (
     SERVER_INTERFACE, CLIENT_INTERFACES, AUTO_INTERFACES, IPV6_ONLY_INTERFACES, NETWORK_SETTING, BLOCK_BITS, NODE_NAME,
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
-    KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
-    WAIT_FOR_POLICY, MAY_DIFFER, PEERS, ROUTED_PORT,
+    KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARE_NEEDS_KEY, SHARED_CONFIG,
+    SHARED_RESERVATIONS, WAIT_FOR_POLICY, MAY_DIFFER, PEERS, ROUTED_PORT,
     *failover.SETTINGS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
@@ -493,6 +499,12 @@ def wants_alerts(settings: Settings) -> bool:
 def hooks_findings(settings: Settings) -> bool:
     """Return whether the hook is run for findings."""
     return "finding" in settings[HOOK_EVENTS]
+
+
+def shares_clients(settings: Settings) -> bool:
+    """Return whether trusted peers may list this server's leases. Without a key, every peer is trusted."""
+    lacks_key = settings[SHARE_NEEDS_KEY] and settings[KEY_FILE] is None
+    return settings[SHARE_CLIENTS] and not lacks_key
 
 
 def shares_alert_urls(settings: Settings) -> bool:

@@ -10,6 +10,7 @@ local function accept(name, zone, family, ports, source)
 	})
 end
 
+local had_package = uci:get('firewall', 'ddhcp_peers', 'name') -- the ddhcpd package has no such rule
 accept('ddhcp_peers', 'mesh', 'ipv6', '1234-1235', 'fe80::/10')
 accept('ddhcp_broadcasts', 'mesh', 'ipv4', '67') -- they arrive on br-client
 accept('ddhcp_renewals', 'loc_client', 'ipv4', '67') -- they arrive on local-node
@@ -39,6 +40,13 @@ uci:section('ddhcpd', 'ddhcpd', 'settings', {
 uci:set('ddhcpd', 'settings', 'block_size_pow', site.ddhcpd.block_size())
 for _, option in ipairs({'block_timeout', 'tentative_timeout', 'spare_leases', 'dhcp_lease_time'}) do
 	uci:set('ddhcpd', 'settings', option, site.ddhcpd[option]())
+end
+
+-- Visitors are on the server link, and could ask for each other's names and places. Only a node that has served with a
+-- release before 0.9 lacks the option. Its operators may rely on the answers, so it changes only if the site says so.
+local is_older = had_package and is_configured and not uci:get('ddhcpd', 'settings', 'share_needs_key')
+if not is_older or site.ddhcpd.share_needs_key() ~= nil then
+	uci:set('ddhcpd', 'settings', 'share_needs_key', site.ddhcpd.share_needs_key(true))
 end
 
 local function set_option(name, code, address)
