@@ -41,6 +41,7 @@ def test_the_demo_succeeds_with_each_real_client(isolated: None, client: str) ->
     assert result.returncode == 0, result.stdout + result.stderr
     assert f"runs {client}, unmodified" in result.stdout
     assert "The demo succeeded" in result.stdout
+    assert "./network-test play" in result.stdout.splitlines()[-1]
     assert "\x1b" not in result.stdout, "no colours where there is no terminal"
     with Netlink() as netlink:
         assert set(netlink.links()) == {"lo"}

@@ -21,15 +21,17 @@ from rich.table import Table
 from . import kernel, layout, lifecycle, processes, programs, rootless
 from .clients import Client, Clients
 from .network import Network, TestbedError
+from .nodes import ctl_command
 from .waiting import wait_until
 
 _LEASE_TIMEOUT_S = 10.0
+_SELF_CONTAINED = ("demo", "play")  # these make private namespaces, which end with the command
 
 
 def execute(arguments: argparse.Namespace) -> int:
     """Run the parsed command and return its exit status."""
     try:
-        if not kernel.has_capabilities() and arguments.command != "demo":
+        if not kernel.has_capabilities() and arguments.command not in _SELF_CONTAINED:
             return _without_root(arguments)
         return _COMMANDS[arguments.command](arguments)
     except (TestbedError, NetlinkError, OSError) as error:
@@ -102,9 +104,7 @@ def _srv_stop(arguments: argparse.Namespace) -> int:
 def _ctl(arguments: argparse.Namespace) -> int:
     network = Network()
     network.require_realm(arguments.realm)
-    program = "from ddhcp.ctl.main import main; raise SystemExit(main())"
-    environment = {**network.node_environment(arguments.realm), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-    return _exec_command([sys.executable, "-P", "-c", program, *arguments.words], environment)
+    return _exec_command(*ctl_command(network, arguments.realm, arguments.words))
 
 
 def _exec(arguments: argparse.Namespace) -> int:
@@ -239,6 +239,12 @@ def _demo(arguments: argparse.Namespace) -> int:
     return run(programs.PROGRAMS[arguments.client] if arguments.client else None)
 
 
+def _play(arguments: argparse.Namespace) -> int:
+    from .play.session import run  # lazy: only this command needs it
+
+    return run()
+
+
 _COMMANDS: dict[str, Callable[[argparse.Namespace], int]] = {
     "net-init": _net_init,
     "net-stop": _net_stop,
@@ -252,4 +258,5 @@ _COMMANDS: dict[str, Callable[[argparse.Namespace], int]] = {
     "exec": _exec,
     "lifecycle": _lifecycle,
     "demo": _demo,
+    "play": _play,
 }

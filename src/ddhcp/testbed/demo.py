@@ -35,6 +35,7 @@ _BLOCK_TIMEOUT_S = 60.0  # in a fresh clone, each node first compiles its module
 _LEASE_TIMEOUT_S = 10.0
 _RENEW_TIMEOUT_S = LEASE_S + 5.0
 _SHOWN_LOG_LINES = 15
+_NEXT_STEP = "Next, [bold]./network-test play[/] gives you a mesh to play with, and its dashboard."
 
 
 def run(program: Program | None = None) -> int:
@@ -57,6 +58,7 @@ def run(program: Program | None = None) -> int:
     finally:
         demo.clean_up()
     console.print(f"\n[bold green]The demo succeeded[/] in {time.monotonic() - started_at:.0f} seconds.")
+    console.print(_NEXT_STEP)
     return 0
 
 
@@ -74,6 +76,7 @@ def _simulate(console: Narrator, refusal: OSError) -> int:
         console.print(f"\n[bold red]The simulated demo failed:[/] {escape(str(error))}")
         return 1
     console.print("\n[bold green]The simulated demo succeeded.[/]")
+    console.print(f"{_NEXT_STEP} It needs network namespaces.")
     return 0
 
 

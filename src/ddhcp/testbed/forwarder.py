@@ -12,11 +12,11 @@ from pathlib import Path
 
 
 class Forwarder:
-    """Forwards a local TCP port to a node's UNIX socket."""
+    """Forwards a local TCP port to a node's UNIX socket. The port is that of ``listener``, or else a free one."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, listener: socket.socket | None = None) -> None:
         self._path = path
-        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._listener = listener or socket.create_server(("127.0.0.1", 0))
         self.port = self._listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -29,6 +29,7 @@ class Forwarder:
                     node.connect(str(self._path))
                 except OSError:
                     client.close()
+                    node.close()
                     continue
                 for source, target in ((client, node), (node, client)):
                     threading.Thread(target=self._pump, args=(source, target), daemon=True).start()

@@ -26,6 +26,7 @@ from __future__ import annotations
 import re
 
 SWARM_BRIDGE = "br-srv"
+ISLAND_BRIDGE = "br-island"  # for the nodes that `network-test play` cuts off
 GATEWAY = "10.0.0.1"
 PREFIX_LEN = 20
 SERVER_INTERFACE = "server0"
@@ -82,6 +83,7 @@ def _mac(kind: int, number: int) -> str:
 
 
 SWARM_BRIDGE_MAC = _mac(0, 0)
+ISLAND_BRIDGE_MAC = _mac(0, 1)
 GATEWAY_MAC = _mac(1, 0)
 SHARED_SERVER_MAC = _mac(5, 0)  # for nodes that should have equal node IDs
 

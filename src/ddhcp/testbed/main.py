@@ -62,6 +62,7 @@ def build_parser() -> argparse.ArgumentParser:
     sub.add_argument("--json", action="store_true", help="print one JSON object")
     sub = command("demo", "watch a client keep its address while it moves through a mesh of three realms")
     sub.add_argument("--client", choices=sorted(programs.PROGRAMS), help="the DHCP client program to run")
+    command("play", "run a mesh with roaming devices and a dashboard, until Ctrl-C")
     return parser
 
 

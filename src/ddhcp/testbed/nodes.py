@@ -105,6 +105,13 @@ class Node:
         return self.log.read_text(errors="replace")
 
 
+def ctl_command(network: Network, realm: int, words: Sequence[str]) -> tuple[list[str], dict[str, str]]:
+    """Return the command line and the environment that run ``ddhcpctl`` for the node of a realm."""
+    program = "from ddhcp.ctl.main import main; raise SystemExit(main())"
+    environment = {**network.node_environment(realm), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+    return [sys.executable, "-P", "-c", program, *words], environment
+
+
 def enter_realm(namespace: Path) -> Callable[[], None]:
     """Return a ``preexec_fn`` that joins the network namespace and has the child killed when this process exits."""
 
