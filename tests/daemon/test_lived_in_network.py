@@ -84,7 +84,7 @@ def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_ag
     ends_s = {subnet: x["ends_s"] for x in waits[::-1] if x["addresses"] == "partners-free" for subnet in x["subnets"]}
     assert waits[0]["reason"] == "served-alone"
     assert ends_s[f"{GUESTS}0/24"] < 700 < 7 * 86400 < ends_s[f"{HOME}0/24"] == max(ends_s.values()) < 8 * 86400
-    assert "`ddhcpctl end-wait`" in declared["takeover"]
+    assert "end-wait" not in declared["takeover"], "the survivor still has addresses"
     explained = [survivor.json("explain", f"{HOME}{n}")["because"] for n in range(100, 140)]
     withheld = sum("end-wait" in " ".join(because) for because in explained)
 
@@ -94,6 +94,7 @@ def test_after_a_power_cut_each_subnet_waits_for_its_own_leases_and_all_views_ag
     guests = [newcomer(n, GUESTS) for n in range(100, 130)]
     assert all(map(lived_in.residents.boot, guests))
     assert fill(lived_in) == FREE_AT_HOME - withheld < FREE_AT_HOME
+    assert "`ddhcpctl end-wait`" in str(survivor.json("status")["attention"])
     survivor.json("end-wait")
     assert fill(lived_in, FREE_AT_HOME - withheld) == withheld
 

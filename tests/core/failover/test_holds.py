@@ -13,7 +13,7 @@ from ddhcp.core.pool import Pool
 from ddhcp.core.state.ledger import MAX_ROWS
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.daemon.api.failover_commands import retire_peer
-from ddhcp.daemon.health.waits import takeover_text
+from ddhcp.daemon.health.waits import wait_rows
 from ddhcp.store.backup import rollback_rows
 from ddhcp.swarm.sync import Sync
 from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve
@@ -30,6 +30,11 @@ def pair(**settings):
 
 def free(lan):
     return sorted(set(range(0x0A000081, 0x0A0000FF)).difference(lan.held.values()))
+
+
+def takeover_text(lan, server):
+    rows = wait_rows(lan.nodes[server].inspect.redundancy(lan.now))
+    return next(row["text"] for row in rows if row["addresses"] == "partners-free")
 
 
 def last_wait_s(lan, server):
@@ -375,7 +380,7 @@ def test_the_advice_to_end_the_waits_names_every_lost_server():
     lan.kill(1)
     lan.start(0)
     perform(lan, 0, "retire join kill survivor-down restart")
-    assert "missing from these stores: attic, cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))
+    assert "missing from these stores: attic, cellar" in takeover_text(lan, NEW)
 
 
 def test_the_advice_to_end_the_waits_counts_the_former_store_of_a_server_that_is_lost_again():
@@ -385,7 +390,7 @@ def test_the_advice_to_end_the_waits_counts_the_former_store_of_a_server_that_is
     lan.forget_absence(0)
     lan.start(0)
     lan.declare_down(1, at=0)
-    text = takeover_text(lan.nodes[0].inspect.redundancy(lan.now))
+    text = takeover_text(lan, 0)
     assert "If this server lists every device" in text
     assert "former store" in text
 
@@ -400,7 +405,7 @@ def test_after_a_restore_no_server_takes_the_contact_of_the_lost_ones_for_a_reas
     lan.run_for(30)
     perform(lan, 0, "retire join")
     for server in (0, NEW):
-        assert "If this server lists every device" in takeover_text(lan.nodes[server].inspect.redundancy(lan.now))
+        assert "If this server lists every device" in takeover_text(lan, server)
 
 
 def test_retire_on_a_replacement_says_that_the_survivor_may_shorten_its_wait():

@@ -113,7 +113,7 @@ def test_the_advised_commands_work_for_a_server_that_was_reinstalled_under_its_n
     evidence = Evidence(node, lambda peer, message: None, RoundTrips())
 
     def warnings():
-        found = redundancy_findings(node.inspect.redundancy(lan.now), node.inspect.forecast.takeover(lan.now), 0)
+        found = redundancy_findings(node, node.inspect.redundancy(lan.now), lan.now)
         return " ".join(each.text for each in found)
 
     for _ in range(ghosts):

@@ -404,7 +404,7 @@ def test_end_wait_is_advised_for_every_running_server_and_frees_the_addresses_th
     assert "`ddhcpctl end-wait` frees them now" in str(Host(lan, 0).ask("status")["problems"])
     lan.join()
     for server in (2, 0):
-        assert "`ddhcpctl end-wait` on every running server frees" in str(Host(lan, server).ask("status")["problems"])
+        assert "`ddhcpctl end-wait` on every running server frees" in str(Host(lan, server).status()["redundancy"])
         commands.end_wait(Host(lan, server), Namespace(json=False))
         assert "Each server has its own waits" in capsys.readouterr().out
     lan.run_for(20)

@@ -616,12 +616,26 @@ def test_a_full_pool_names_the_missing_partner_whose_expired_leases_are_not_reus
     assert lan.arrive(1)
 
 
-def test_a_mesh_names_the_node_whose_conduct_decides_if_a_wait_may_end():
+def test_a_mesh_with_plenty_of_addresses_does_not_advise_to_end_a_wait():
     mesh = living_mesh(0, 1, 2, 3)
     mesh.split(3)
     mesh.live(360)
-    (entry,) = Host(mesh, 0).status()["attention"]
-    assert entry["text"].endswith("frees them now. That server is fe80::4.")
+    statuses = [Host(mesh, node).status() for node in range(3)]
+    assert "end-wait" not in str([(each["attention"], each["problems"]) for each in statuses])
+    assert "frees them now. That server is fe80::4." in str(statuses[0]["redundancy"]["waits"])
+
+
+def test_a_survivor_advises_to_end_a_wait_shortly_before_its_addresses_run_out():
+    lan = VirtualLan()
+    lan.arrive(40)
+    lan.kill(1)
+    lan.forget_absence(0)
+    lan.start(0)
+    server = Host(lan, 0)
+    assert "end-wait" not in server.ask("peer-down", node="fe80::2")["takeover"]
+    while "end-wait" not in str(server.status()["attention"]):
+        assert lan.arrive(1)
+    assert 0 < len(lan.arrive(100)) <= 13
 
 
 def test_an_island_of_one_doubts_roamed_devices_as_soon_as_it_misses_its_replica():

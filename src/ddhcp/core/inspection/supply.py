@@ -21,12 +21,14 @@ from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNu
 from ..roaming.address_borrowing import is_lender
 from ..state.component import Component
 from ..state.lease import KEPT, SELF
+from ..views import WaitView
 from ..wiring import Components
 from .forecast import ForecastInspection
 from .room import Room, RoomInspection
 from .waits import WaitInspection
 
 SAMPLED_BLOCKS: Final = 32  # of a scope's stored blocks, and of its unclaimed ones
+FEW: Final = 0.1  # the share of a room below which its free addresses are about to run out
 ROOMS_PER_S: Final = 50  # a search is reused for a second per so many searched rooms, which bounds its share of the CPU
 
 
@@ -54,6 +56,17 @@ class SupplyInspection(Component):
             if at > now:
                 by_subnet.setdefault(subnet, {})[pool] = at - now
         return by_subnet
+
+    def scarce(self, waits: tuple[WaitView, ...], now: float) -> set[str]:
+        """Return the subnets of ``waits`` in which this node has few free addresses, and can get no more now."""
+        waiting = {subnet for wait in waits for subnet in wait.subnets}
+        scarce: set[str] = set()
+        for room in self._room.ipv4(now) + self._room.ipv6(now) if waiting else []:
+            subnets = waiting.intersection(map(self._running_waits.subnet_of, room.scopes))
+            free = room.free if self._has_lender(room, now) else sum(map(self._leases.free_in_scope, room.scopes))
+            if subnets and free <= FEW * room.size and all(self._scope_wait_s(x, [], now) for x in room.scopes):
+                scarce |= subnets
+        return scarce
 
     def _search(self, now: float) -> None:
         """Compute ``_open_at`` for the rooms in which new clients must wait."""

@@ -51,7 +51,7 @@ def declare_peer_down(
         "lead_time_s": node.config.lead_time_s,
         "wait_s": math.ceil(wait_s(view)),
         "waits": wait_rows(view),
-        "takeover": verdict_text(view),
+        "takeover": verdict_text(view, node.subnets.supply.scarce(view.waits, now)),
         "needs": takeover_needs(view),
     }
 
@@ -63,7 +63,7 @@ def retire_peer(
     peer = _require_silent(node, _find_peer(node, arguments, evidence, evidence.absentees(), now))
     feed(RetirePeer(peer.address))
     view = node.inspect.redundancy(now)
-    text = verdict_text(view)
+    text = verdict_text(view, node.subnets.supply.scarce(view.waits, now))
     # This wait assumes that the lost server may have served alone. Other partners may know better, and shorten it.
     if any(wait.others and wait.reason == SERVED_ALONE.name for wait in view.waits):
         text = (

@@ -15,10 +15,12 @@ from typing import TYPE_CHECKING
 
 from ...console.durations import at_most, duration, is_endless
 from ...control_protocol import commands
+from ...core import Node
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
 from ...core.inspection.forecast import Takeover
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
+from ...core.state.blocks import BlockState
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
@@ -162,15 +164,12 @@ def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
     return Remedy(commands.PEER_DOWN, label(peer))
 
 
-def redundancy_findings(view: RedundancyView, takeover: Takeover, foreign_blocks: int) -> Iterator[Finding]:
-    """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running.
-
-    ``foreign_blocks``: how many blocks other servers claim.
-    """
-    yield from _missing_peers(view, takeover, foreign_blocks)
+def redundancy_findings(node: Node, view: RedundancyView, now: float) -> Iterator[Finding]:
+    """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running."""
+    yield from _missing_peers(node, view, now)
     if view.unreplicated:
         yield _unreplicated(view)
-    yield from wait_findings(view, takeover_needs(view))
+    yield from wait_findings(view, node.subnets.supply.scarce(view.waits, now), takeover_needs(view))
     if not view.waits and (elsewhere := partners_waits(view)):
         yield finding("takeover-pending", f"Some addresses of a server that is down are withheld, as {elsewhere}.")
     if view.unreached:
@@ -196,7 +195,7 @@ def _unreplicated(view: RedundancyView) -> Finding:
     return finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
 
 
-def _missing_peers(view: RedundancyView, takeover: Takeover, foreign_blocks: int) -> Iterator[Finding]:
+def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Finding]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
     if cut_off := [peer for peer in unreachable if peer.is_running]:
         yield finding(
@@ -212,8 +211,9 @@ def _missing_peers(view: RedundancyView, takeover: Takeover, foreign_blocks: int
         latest = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
         # After its handover, a server renews no lease that it does not store, until the partner is declared down. A
         # mesh node never does: it must ask the block's owner.
+        foreign_blocks = node.inspect.totals().blocks[BlockState.CLAIMED]
         refuses_unknown_leases = view.has_resigned or (is_lone_mesh_node(view) and foreign_blocks > 0)
-        outlook, remedies = _outlook(latest, view, takeover)
+        outlook, remedies = _outlook(latest, view, node.inspect.forecast.takeover(now))
         yield finding(
             "peer-missing",
             f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}. {outlook}",

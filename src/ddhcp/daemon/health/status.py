@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from ... import __version__, build
 from ...core import Node
-from ...core.state.blocks import BlockState
 from ...core.views import PeerView
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.reports import Complaint, LocalSetting
@@ -117,7 +116,7 @@ class Health:
         admitted = admission(node, judged)
         found += admitted.findings()
         found += service_findings(node, redundancy, now)
-        found += redundancy_findings(redundancy, inspect.forecast.takeover(now), totals.blocks[BlockState.CLAIMED])
+        found += redundancy_findings(node, redundancy, now)
         found += island_findings(peers, redundancy)
         ipv6 = None
         if totals.ipv6 is not None:

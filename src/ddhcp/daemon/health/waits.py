@@ -4,7 +4,8 @@ A wait is a period in which a server gives certain addresses to no new client, b
 still run on them. Example: a server that has lost its lease store waits until its former leases have expired.
 
 The core gives each wait a reason. The reason's ``addresses`` is the kind of addresses withheld (see ``SUBJECTS``). Its
-``needless_if`` is the condition under which the operator may end the wait early, or "" if there is none.
+``needless_if`` is the condition under which the operator may end the wait early, or "" if there is none. Since
+``end-wait`` risks duplicates, it is advised only for ``scarce`` subnets, whose other addresses are about to run out.
 """
 
 from __future__ import annotations
@@ -47,15 +48,16 @@ def time_left(ends_s: float) -> str:
     return "without an end" if is_endless(ends_s) else f"for another {at_most(ends_s)}"
 
 
-def describe_waits(waits: list[WaitView]) -> str:
-    """Describe waits that withhold the same kind of addresses, and when ``end-wait`` is safe for them.
+def describe_waits(waits: list[WaitView], scarce: set[str] | None = None) -> str:
+    """Describe waits that withhold the same kind of addresses, with the reason of the first, which is the longest.
 
-    ``waits`` has the longest first. The text gives only the reason of that wait.
+    Without ``scarce``, the text always says when ``end-wait`` is safe.
     """
     longest = waits[0]
     reason = REASONS[longest.reason]
     text = f"{SUBJECTS[reason.addresses]} are withheld {_how_long_and_where(waits)}: {reason.because}."
-    return f"{text} {_when_safe_to_end(longest)}" if reason.needless_if else text
+    is_pressing = scarce is None or any(not wait.subnets or scarce.intersection(wait.subnets) for wait in waits)
+    return f"{text} {_when_safe_to_end(longest)}" if reason.needless_if and is_pressing else text
 
 
 def _how_long_and_where(waits: list[WaitView]) -> str:
@@ -217,50 +219,32 @@ def shortage_s(view: RedundancyView, subnets: set[str]) -> float:
     return max(first_s(OWN_FREE), view.unconfirmed_s) or first_s(PARTNERS_FREE, CLAIMED_BLOCKS)
 
 
-def takeover_text(view: RedundancyView) -> str | None:
-    """Describe the waits for the addresses of the servers that are down, if there are any."""
-    kinds = [_withholding(view, addresses) for addresses in _TAKEN_OVER]
-    return " ".join(describe_waits(waits) for waits in kinds if waits) or None
+def _described(view: RedundancyView, scarce: set[str], *kinds: str) -> str:
+    """Describe the waits for these kinds of addresses; "" if none runs."""
+    return " ".join(describe_waits(waits, scarce) for kind in kinds if (waits := _withholding(view, kind)))
 
 
-def verdict_text(view: RedundancyView) -> str | None:
-    """Describe all running waits, for the operator who declares a peer down; None if there is none.
-
-    The waits for this server's own free addresses come first, since they also delay the takeover.
-    """
-    own_waits = _withholding(view, ALL_FREE), _withholding(view, OWN_FREE)
-    texts = [describe_waits(waits) for waits in own_waits if waits]
-    if texts:
-        texts.append("The takeover in those subnets cannot end sooner.")
-    return " ".join(filter(None, [*texts, takeover_text(view)])) or None
+def verdict_text(view: RedundancyView, scarce: set[str]) -> str | None:
+    """Describe all running waits, for the operator who declares a peer down; None if there is none."""
+    takeover = _described(view, scarce, *_TAKEN_OVER)
+    if own := _described(view, scarce, ALL_FREE, OWN_FREE):
+        return f"{own} The takeover in those subnets cannot end sooner. {takeover}".rstrip()
+    return takeover or None
 
 
-def wait_findings(view: RedundancyView, needed: list[str]) -> Iterator[Finding]:
+def wait_findings(view: RedundancyView, scarce: set[str], needed: list[str]) -> Iterator[Finding]:
     """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
-    if waits := _withholding(view, ALL_FREE):
-        yield _wait_finding(
-            "unconfirmed", f"{describe_waits(waits)} Contact with the partners ends the wait.", view, ALL_FREE
-        )
-    if text := takeover_text(view):
-        # A subnet's timer counts a partner as down there, while it is still unreachable elsewhere.
-        needed = [name for name in needed if not any(name in wait.lost for wait in view.waits)]
-        yield _wait_finding(
+    # A subnet's timer counts a partner as down there, while it is still unreachable elsewhere.
+    needed = [name for name in needed if not any(name in wait.lost for wait in view.waits)]
+    for name, kinds, ending in (
+        ("unconfirmed", (ALL_FREE,), " Contact with the partners ends the wait."),
+        (
             "takeover-pending",
-            text + (f" That also needs {listed(needed)} back or declared down." if needed else ""),
-            view,
-            *_TAKEN_OVER,
-        )
-    if waits := _withholding(view, OWN_FREE):
-        yield _wait_finding("recovering", f"{describe_waits(waits)} Known leases are renewed.", view, OWN_FREE)
-
-
-def _wait_finding(name: str, text: str, view: RedundancyView, *kinds: str) -> Finding:
-    """Return the finding for the waits of ``kinds``.
-
-    It offers ``end-wait`` only if ``text`` says when that is safe. The text does so if the longest wait of some kind
-    has such a condition.
-    """
-    groups = [waits for kind in kinds if (waits := _withholding(view, kind))]
-    has_condition = any(REASONS[waits[0].reason].needless_if for waits in groups)
-    subnets = sorted(subnet for waits in groups for wait in waits for subnet in wait.subnets)
-    return finding(name, text, remedies=[END_WAIT] if has_condition else [], subnets=subnets)
+            _TAKEN_OVER,
+            f" That also needs {listed(needed)} back or declared down." if needed else "",
+        ),
+        ("recovering", (OWN_FREE,), " Known leases are renewed."),
+    ):
+        if text := _described(view, scarce, *kinds):
+            subnets = sorted(subnet for kind in kinds for wait in _withholding(view, kind) for subnet in wait.subnets)
+            yield finding(name, text + ending, remedies=[END_WAIT] if str(END_WAIT) in text else [], subnets=subnets)
