@@ -156,7 +156,7 @@ class TestRefusals:
         assert caught.value.reason == "length-mismatch"
 
     @pytest.mark.parametrize(
-        "command", sorted(set(range(256)) - {1, 2, 16, 17, 18, 19, *range(32, 52), 65, 66, 80, 81, 82, 83})
+        "command", sorted(set(range(256)) - {1, 2, 16, 17, 18, 19, *range(32, 53), 65, 66, 80, 81, 82, 83})
     )
     def test_unknown_commands_are_refused(self, command: int) -> None:
         with pytest.raises(DecodeError) as caught:

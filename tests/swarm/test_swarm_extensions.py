@@ -35,6 +35,7 @@ messages: st.SearchStrategy[ExtensionMessage] = st.one_of(
     st.builds(swarm.ReplicateAck, st.lists(progress, max_size=4).map(tuple)),
     st.builds(swarm.Redirect, u32, u32, chaddrs, sixteen),
     st.builds(swarm.Surrender, u32, u32, chaddrs, identities, bool_),
+    st.builds(swarm.NamedRenewal, u32, u32, chaddrs, u32, st.integers(-1, 255), st.binary(max_size=255)),
     st.builds(swarm.SurrenderAck, u32, u32, chaddrs),
 )
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ..primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ..swarm import InterfaceAddress
 from .config import NodeConfig
 from .records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 
@@ -293,10 +294,28 @@ class HoldAddress:
 
 @dataclass(slots=True, frozen=True)
 class SendMemo:
-    """Send a management message to the node at ``destination`` (16 bytes); dropped if that node lacks support."""
+    """Send a management message to the node at ``destination`` (16 bytes); dropped if that node lacks support.
+
+    With None as its destination, the message is multicast.
+    """
 
     data: bytes
-    destination: NodeIdentity
+    destination: NodeIdentity | None
+
+
+@dataclass(slots=True, frozen=True)
+class AwaitConfiguration:
+    """The driver begins or ceases to wait for the peers' shared configuration. Clients are delayed meanwhile."""
+
+    is_awaited: bool
+
+
+@dataclass(slots=True, frozen=True)
+class MachineAddresses:
+    """The present addresses of all of this machine's interfaces, which must not be leased. ``ipv6`` has integers."""
+
+    ipv4: tuple[InterfaceAddress, ...]
+    ipv6: tuple[int, ...] = ()
 
 
 @dataclass(slots=True, frozen=True)
@@ -398,6 +417,8 @@ Event = (
     | EndLease
     | HoldAddress
     | SendMemo
+    | AwaitConfiguration
+    | MachineAddresses
     | ResetStatistics
     | Reconfigure
     | ClockStoodStill

@@ -105,6 +105,8 @@ class Node:
             e.EndLease: self._on_end_lease,
             e.HoldAddress: components.address_space.on_hold_address,
             e.SendMemo: self._on_send_memo,
+            e.AwaitConfiguration: components.configuration_delay.on_await,
+            e.MachineAddresses: self._on_machine_addresses,
             e.ResetStatistics: self._on_reset_statistics,
             e.Reconfigure: self._on_reconfigure,
             e.DeclarePeerDown: self._on_declare_peer_down,
@@ -365,6 +367,14 @@ class Node:
         self._components.load_dhcp6().links.links.pop(event.name, None)
         self._components.on_links_changed(now)
 
+    def _on_machine_addresses(self, event: e.MachineAddresses, now: float) -> None:
+        self._components.node_addresses.of_machine = event.ipv4
+        self._components.node_addresses.refresh(now)
+        has_ipv6_changed = event.ipv6 != self._context.own_addresses6
+        self._context.own_addresses6 = event.ipv6
+        if has_ipv6_changed and self._components.dhcp6 is not None:
+            self._components.on_links_changed(now)
+
     def _on_restore_registrations(self, event: e.RestoreRegistrations, now: float) -> None:
         if event.rows:
             self._components.load_dhcp6().registrations.restore(event.rows, now)
@@ -381,10 +391,17 @@ class Node:
         components.absences.review(now)
 
     def _on_client_message(self, event: e.DhcpReceived | e.Dhcp6Received, now: float) -> None:
-        if isinstance(event, e.DhcpReceived):
+        configuration = self._components.configuration_delay
+        if configuration.is_awaited and now < configuration.ends_at():
+            configuration.delay(partial(self._on_delayed_message, event), now)
+        elif isinstance(event, e.DhcpReceived):
             self._server.receive(event, now)
         else:
             self._components.load_dhcp6().receive(event, now)
+
+    def _on_delayed_message(self, event: e.DhcpReceived | e.Dhcp6Received, delay_s: float, now: float) -> None:
+        event.waited_s += delay_s  # a late RELEASE must not end a lease that a peer has granted since
+        self._on_client_message(event, now)
 
     # --- operator commands ------------------------------------------------------------------------
 
@@ -438,8 +455,11 @@ class Node:
         self._components.ensure_supply(now)
 
     def _on_send_memo(self, event: e.SendMemo, now: float) -> None:
-        peer = self._peers.get(event.destination)
-        if peer is not None and reads_memos(peer) and self._context.link_up:
+        if not self._context.link_up:
+            return
+        if event.destination is None:
+            self._context.multicast_extension(Memo(event.data), for_ddhcp=True)
+        elif (peer := self._peers.get(event.destination)) is not None and reads_memos(peer):
             self._context.send_extension(peer.address, Memo(event.data))
 
     def _on_reset_statistics(self, event: e.ResetStatistics, now: float) -> None:
@@ -451,6 +471,10 @@ class Node:
     def lease_time_s(self) -> int:
         """The lease time clients get by default, in seconds."""
         return self._context.lease_time_s
+
+    def first_authenticated_at(self) -> float:
+        """Return when a peer first proved the key; infinity if none has since the start."""
+        return self._components.configuration_delay.met_at
 
     def options(self) -> dict[int, bytes]:
         """Return the DHCP options clients get, code to value."""

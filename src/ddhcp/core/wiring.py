@@ -24,6 +24,7 @@ from .bindings.grant_order import GrantOrder
 from .bindings.granting import Granting
 from .bindings.lead_time import AckGate
 from .bindings.lease_time import LeaseTimes
+from .bindings.node_addresses import NodeAddresses
 from .bindings.record_merge import RecordMerger
 from .bindings.record_publisher import Publisher
 from .bindings.restore import Restorer
@@ -69,6 +70,7 @@ from .failover.supervisor import Supervisor
 from .identity.peer import Peer
 from .membership.address_usage import AddressUsage
 from .membership.claim_sync import ClaimSync
+from .membership.configuration_delay import ConfigurationDelay
 from .membership.discovery import PeerDiscovery
 from .membership.failure_detection import FailureDetector
 from .membership.foreign_servers import ForeignServers
@@ -144,6 +146,7 @@ class Components(State):
         # membership: peer discovery and failure detection
         discovery = self.discovery = PeerDiscovery(self)
         self.usage = AddressUsage(self)
+        self.configuration_delay = ConfigurationDelay(self)
         self.subnet_exchange = SubnetExchange(self)
         placement = self.placement = Placement(self)
         sync = ClaimSync(self)
@@ -192,6 +195,7 @@ class Components(State):
         ack_gate = self.ack_gate = AckGate(self, lease_times, publisher)
         termination = self.termination = Termination(self, authority, publisher, agreement)
         self.address_space = AddressSpace(self, ownership)
+        self.node_addresses = NodeAddresses(self, discovery, self.address_space)
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
         self.ended_reservations = EndedReservations(self, losses, publisher, unclaimed)
         granting = self._granting = Granting(
@@ -264,7 +268,7 @@ class Components(State):
         # clients: allocation
         search = AddressSearch(self, granting, termination, conflicts)
         allocator = Allocator(self, authority, unclaimed, claimer, eligibility, conflicts, search)
-        committer = LeaseCommitter(self, lease_times, granting, allocator, conflicts, replies)
+        committer = LeaseCommitter(self, lease_times, granting, allocator, conflicts, replies, self.configuration_delay)
         self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
         reserved = ReservedOffers(self, authority, unclaimed, arbitration, claimer, lookup, offers)
@@ -309,7 +313,7 @@ class Components(State):
         context = self.context
         while_linked = Schedule(
             lambda: context.link_up, orphans, claimer, Step(ownership.own_granted), claims, sync, announcer,
-            Step(ownership.refresh),
+            Step(ownership.refresh), self.node_addresses,
         )  # fmt: skip
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.other_sizes, self.identity, self.absences, roster, ack_gate, detector,
@@ -317,7 +321,7 @@ class Components(State):
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
             while_linked, self.peer_log, Step(lowered_terms.run), Step(self.settle), Step(self.ensure_supply),
-            self.usage,
+            self.usage, self.configuration_delay,
         )  # fmt: skip
         self.schedule = Schedule(
             lambda: True, forwarding.pending, self.supervisor, while_running, Step(self.settle), channels
@@ -346,6 +350,7 @@ class Components(State):
             self.load_balancer.own_slots = self.dhcp6.links.own_slots
         self.times.follow_configuration()
         self._advertise_links(now, only)
+        self.node_addresses.refresh(now)
         if self.context.served:
             self.times.note_serving(now)
         if not self.ledger.own.terms.is_settled():

@@ -125,6 +125,8 @@ class Loop:
             self._parts.shared_config.effective.settings[schema.HISTORY], now, has_history=stored.has_history
         )
         self._links.rescan(now)
+        self._parts.follow_addresses()
+        self._parts.cluster.await_configuration()
         self._effect_runner.flush()
         self._links.flush()
         self._optional.start()

@@ -218,6 +218,11 @@ class Parts:
         self.stop_by: float | None = None  # once a shutdown has begun: when the loop ends at the latest
         self.stop_reason = ""
 
+    def follow_addresses(self) -> None:
+        """Tell the node this machine's addresses, now and after each change."""
+        self._addresses.on_change = self.feed_event
+        self.feed_event(self._addresses.current)
+
     def open_control(self, path: Path) -> None:
         """Listen for control requests. Raises :class:`~ddhcp.console.errors.StartError`."""
         handler = ControlHandler(

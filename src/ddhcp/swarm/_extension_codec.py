@@ -21,6 +21,7 @@ from ..primitives.identifiers import Address, NodeIdentity
 from . import constants as c
 from ._errors import DecodeError
 from ._extensions import (
+    MAX_INTERFACE_ADDRESSES,
     MAX_NAME_BYTES,
     MAX_SERVED,
     MAX_SOFTWARE_BYTES,
@@ -33,9 +34,11 @@ from ._extensions import (
     HeardClaim,
     Hearsay,
     Hello,
+    InterfaceAddress,
     Locate,
     LookupMessage,
     Memo,
+    NamedRenewal,
     Redirect,
     ServedLink,
     Surrender,
@@ -68,6 +71,8 @@ from .wide import join, split
 
 DECODE_CACHE_SIZE: Final = 64  # cached multicast messages, of at most 1.4 kB each
 _ADDRESS_SIZE = 16
+_SHORT_LIST_BYTES: Final = 256  # beside more blocks or wanted nodes, HELLO has no room for interface addresses
+_MAX_HOSTNAME_BYTES: Final = 255  # as in a record of SYNC
 
 # Field types.
 _SOFTWARE = 1
@@ -82,6 +87,8 @@ _NAME = 13
 _MEMO = 14
 _WANTED = 15
 _SUBNETS = 16
+_INTERFACE: Final = 17
+_HOSTNAME: Final = 18
 _BLOCK_SECTION = 32
 _HIGH_HALVES = 33
 _LEDGER_PAGE: Final = 34
@@ -112,6 +119,8 @@ _ASKED_CLIENT: Final = struct.Struct("!I16s")  # xid, chaddr
 _CHALLENGE: Final = struct.Struct("!16s16sQ")  # nonce, answer, floor
 _HEARD_CLAIM: Final = struct.Struct("!II8s16s")  # block index, seconds, the owner's node id and address
 _SERVED_LINK: Final = struct.Struct("!IB8s")  # address, prefix length, digest of the options
+_INTERFACE_ADDRESS: Final = struct.Struct("!I6s")  # address, MAC
+_NAMED_RENEWAL: Final = struct.Struct("!II16sIh")  # address, xid, chaddr, lease time, flags of option 81
 
 
 def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
@@ -210,7 +219,15 @@ def _write_hello(m: Hello) -> Encoded:
     name = [(_NAME, m.name.encode("ascii", "replace")[:MAX_NAME_BYTES])] if m.name else []
     wanted = [(_WANTED, b"".join(m.wanted[:MAX_WANTED]))] if m.wanted else []
     subnets = [(_SUBNETS, m.subnets)] if m.subnets else []
-    return c.HELLO, flags, fixed, [(_SOFTWARE, software), *plan, *blocks, *served, *name, *wanted, *subnets]
+    has_room = sum(len(value) for _, value in (*blocks, *wanted)) <= _SHORT_LIST_BYTES
+    addresses = m.addresses[:MAX_INTERFACE_ADDRESSES] if has_room else ()
+    own = [(_INTERFACE, _INTERFACE_ADDRESS.pack(x.address, x.mac)) for x in addresses]
+    return c.HELLO, flags, fixed, [(_SOFTWARE, software), *plan, *blocks, *served, *name, *wanted, *subnets, *own]
+
+
+def _write_named_renewal(m: NamedRenewal) -> Encoded:
+    fixed = _NAMED_RENEWAL.pack(m.address, m.xid, m.chaddr, m.lease_time_s, m.fqdn_flags)
+    return c.NAMED_RENEWAL, 0, fixed, [(_HOSTNAME, m.hostname[:_MAX_HOSTNAME_BYTES])]
 
 
 def _write_lookup(m: LookupMessage) -> Encoded:
@@ -249,6 +266,7 @@ _WRITERS: dict[type, Callable[..., Encoded]] = {
     **RETIRED_WRITERS,
     Hello: _write_hello,
     Sync: _write_sync,
+    NamedRenewal: _write_named_renewal,
     Subnets: write_subnets,
     Roster: write_roster,
     CloneCheck: write_clone_check,
@@ -280,6 +298,7 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
     packed_wanted = next(all_fields(fields, _WANTED), b"")
     starts = range(0, len(packed_wanted) - _ADDRESS_SIZE + 1, _ADDRESS_SIZE)
     wanted = tuple(NodeIdentity(packed_wanted[at : at + _ADDRESS_SIZE]) for at in starts)
+    addresses = [InterfaceAddress(*_INTERFACE_ADDRESS.unpack_from(value)) for value in all_fields(fields, _INTERFACE)]
     return Hello(
         wants_answer=bool(flags & _WANTS_ANSWER),
         capabilities=capabilities,
@@ -299,7 +318,13 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
         subnets=next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE],
         resigns=bool(flags & _RESIGNS),
         hands_over=bool(flags & _HANDS_OVER),
+        addresses=tuple(addresses[:MAX_INTERFACE_ADDRESSES]),
     )
+
+
+def _read_named_renewal(flags: int, fixed: tuple[Address, int, bytes, int, int], fields: Fields) -> NamedRenewal:
+    address, xid, chaddr, lease_s, fqdn_flags = fixed
+    return NamedRenewal(address, xid, chaddr, lease_s, fqdn_flags, one_field(fields, _HOSTNAME)[:_MAX_HOSTNAME_BYTES])
 
 
 def _read_served(fields: Fields) -> tuple[ServedLink, ...]:
@@ -335,6 +360,7 @@ _READERS: dict[int, tuple[struct.Struct, Callable[..., ExtensionMessage]]] = {
     **RETIRED_READERS,
     c.SYNC: (SYNC_HEAD, _read_sync),
     c.HELLO: (_HELLO, _read_hello),
+    c.NAMED_RENEWAL: (_NAMED_RENEWAL, _read_named_renewal),
     c.ROSTER: (_NOTHING, read_roster),
     c.CLONE_CHECK: (CLONE_CHECK_FIXED, read_clone_check),
     c.SUBNETS: (SUBNETS_FIXED, read_subnets),

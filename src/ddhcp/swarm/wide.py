@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from ..primitives.identifiers import HIGH_HALF, LOW_HALF, MAX_SLOT, Address
 from ._errors import DecodeError
-from ._extensions import Found, Hearsay, Hello, Locate, LookupMessage, Redirect, Surrender, SurrenderAck
+from ._extensions import Found, Hearsay, Hello, Locate, LookupMessage, NamedRenewal, Redirect, Surrender, SurrenderAck
 from ._messages import Claim, Inquire, LeaseMessage, UpdateClaim
 from ._subnets import SubnetEntry, Subnets
 from .sync import AddressRecord, BlockSection, Sync
@@ -47,7 +47,7 @@ def renumber(message: Any, address: Numbering, index: Numbering) -> Any:
         return Inquire(tuple([index(each) for each in message.indices]))
     if isinstance(message, LeaseMessage):
         return _renumber_lease_message(message, address)
-    if isinstance(message, (LookupMessage, Found, Redirect, Surrender, SurrenderAck)):
+    if isinstance(message, (LookupMessage, Found, Redirect, Surrender, SurrenderAck, NamedRenewal)):
         return replace(message, address=address(message.address))
     if isinstance(message, Locate):
         return replace(message, near=address(message.near))

@@ -29,6 +29,7 @@ from ddhcp.swarm import (
     Locate,
     LookupMessage,
     Memo,
+    NamedRenewal,
     Progress,
     Redirect,
     Replicate,
@@ -114,6 +115,7 @@ CASES: dict[str, Callable[[KeyedPair], ExtensionMessage | bytes]] = {
     "Surrender": lambda w: Surrender(w.address, 7, chaddr(1), b"\x01" + chaddr(1)[:6]),
     "Surrender declined": lambda w: Surrender(w.address, 7, chaddr(1), b"\x01" + chaddr(1)[:6], is_declined=True),
     "SurrenderAck": lambda w: SurrenderAck(w.address, 7, chaddr(1)),
+    "NamedRenewal": lambda w: NamedRenewal(w.address, 7, chaddr(9), 300, -1, b"printer"),
     "Challenge": lambda w: Challenge(b"n" * 16, bytes(16), 0),
     "Hearsay": lambda w: Hearsay(
         tuple(HeardClaim(i, 600, KEYLESS_ID, KEYLESS_PEER) for i in (w.block, w.others_block))

@@ -52,8 +52,8 @@ class AddressSpace(Component):
         self._ownership = ownership
         self.held: dict[Address, None] = {}
         self._withheld: set[Address] = set()  # the slots that ``withhold`` has excluded
-        # The slots that are excluded only because a host has registered them (RFC 9686).
-        self._registered: set[Address] = set()
+        # The addresses that are excluded only because a node has them, or a host has registered them (RFC 9686).
+        self._in_use: set[Address] = set()
         self._prepared: _Prepared | None = None
 
     def prepare(self, config: NodeConfig, networks: tuple[Network, ...]) -> AddressPlan:
@@ -74,18 +74,18 @@ class AddressSpace(Component):
 
     def exclude(self, address: Address) -> None:
         """Exclude the address of a server or router from allocation."""
-        self._registered.discard(address)
+        self._in_use.discard(address)
         self._leases.exclude(address)
 
-    def set_registered(self, slot: Address, is_registered: bool) -> None:
-        """Exclude a dynamic IPv6 address while a host has registered it. A reserved address is not excluded."""
-        if is_registered and self._leases.plan.is_dynamic(slot):
-            if not self._leases.is_excluded(slot):
-                self._registered.add(slot)
-                self._leases.exclude(slot)
-        elif slot in self._registered:
-            self._registered.remove(slot)
-            self._leases.end_exclusion(slot)
+    def set_in_use(self, address: Address, is_in_use: bool) -> None:
+        """Exclude a dynamic address while a machine is known to use it. A reserved address is not excluded."""
+        if is_in_use and self._leases.plan.is_dynamic(address):
+            if not self._leases.is_excluded(address):
+                self._in_use.add(address)
+                self._leases.exclude(address)
+        elif address in self._in_use:
+            self._in_use.remove(address)
+            self._leases.end_exclusion(address)
             self._context.internal_events.append(AddressesFree())
 
     def withhold(self, slots: set[Address]) -> None:
@@ -105,11 +105,12 @@ class AddressSpace(Component):
     def on_hold_address(self, event: HoldAddress, now: float) -> None:
         """Exclude an address from allocation at the operator's request, or end that exclusion."""
         if event.held:
-            is_excluded = self._leases.is_excluded(event.address) and event.address not in self._registered
+            is_excluded = self._leases.is_excluded(event.address) and event.address not in self._in_use
             if not is_excluded and len(self.held) < MAX_ON_HOLD:
                 self.held[event.address] = None
                 self.exclude(event.address)
         elif event.address in self.held:
             del self.held[event.address]
             self._leases.end_exclusion(event.address)
+            self.set_in_use(event.address, event.address in self._context.node_macs)
             self._context.internal_events.append(AddressesFree())

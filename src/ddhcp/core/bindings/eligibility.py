@@ -124,6 +124,8 @@ class Eligibility(Component):
 
     def refusal(self, client: Applicant, address: Address, request_type: RequestType, now: float) -> Refusal | None:
         """Return why ``client`` may not have ``address`` now, or None if it may."""
+        if self._context.node_macs and self.is_used_by_node(client, address):
+            return Refusal.IN_USE
         holder = self._leases.at(address)
         own = holder if client.owns(holder) else None
         refusal = self._check_configuration(client, address, own, request_type, now)
@@ -147,6 +149,10 @@ class Eligibility(Component):
         if own is not None or may_be_leased:
             return None  # only an address that is new to the client is probed
         return self._check_unused(client, address, holder, request_type, now)
+
+    def is_used_by_node(self, client: Applicant, address: Address) -> bool:
+        """Return whether a node's interface has ``address``, and is not this client."""
+        return not client.chaddr.startswith(self._context.node_macs.get(address, b""))
 
     def _check_configuration(
         self, client: Applicant, address: Address, own: Lease | None, request_type: RequestType, now: float

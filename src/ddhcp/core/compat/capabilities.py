@@ -30,6 +30,7 @@ from ...swarm.constants import (
     CAN_IDENTIFY,
     CAN_INHERIT_SHARE,
     CAN_LEDGER,
+    CAN_NAME,
     CAN_STAND_BY,
     CAN_WIDEN,
     WANTS_STANDBY,
@@ -57,6 +58,7 @@ CAPABILITIES: Final = (
     | CAN_HALVE
     | CAN_LEDGER
     | CAN_ECONOMISE
+    | CAN_NAME
 )
 
 
@@ -96,6 +98,11 @@ def follows_redirects(peer: Peer) -> bool:
 def accepts_surrenders(peer: Peer) -> bool:
     """Return whether a peer applies a forwarded RELEASE or DECLINE (SURRENDER)."""
     return peer.can(CAN_SURRENDER)
+
+
+def reads_forwarded_names(peer: Peer) -> bool:
+    """Return whether a peer accepts a forwarded request that has the client's host name (NAMED-RENEWAL)."""
+    return peer.can(CAN_NAME)
 
 
 def lends_addresses(peer: Peer) -> bool:

@@ -21,6 +21,7 @@ from ...swarm import (
     Locate,
     LookupMessage,
     Memo,
+    NamedRenewal,
     Redirect,
     Subnets,
     Surrender,
@@ -48,6 +49,7 @@ class ExtensionDispatcher:
         self._unauthenticated = unauthenticated
         self._handlers: dict[type, Callable[..., object]] = {
             LookupMessage: components.lookup.on_lookup,
+            NamedRenewal: components.renewals.on_named_renewal,
             Found: components.lookup.on_found,
             Sync: components.sync_receiver.on_sync,
             Redirect: self._on_redirect,
@@ -86,6 +88,7 @@ class ExtensionDispatcher:
             self._context.count("swarm.drop.stale")
             return
         if isinstance(message, Hello):
+            self._components.node_addresses.on_hello(peer, message)
             # Consent requests and replies in a stale HELLO are outdated.
             self._on_hello(replace(message, blocks=()) if is_stale else message, peer, now, is_multicast=is_multicast)
             return
@@ -167,6 +170,7 @@ class ExtensionDispatcher:
         known = self._components.peers.get(address)
         self._components.identity.on_heard(address, ZERO_ID if known is None else known.node_id, locator, now)
         self._components.discovery.probe(address)
+        self._components.configuration_delay.on_authenticated(now)
 
     def _on_redirect(self, message: Redirect, peer: Peer, now: float) -> None:
         """Pass a peer's REDIRECT to the component with the matching pending request."""

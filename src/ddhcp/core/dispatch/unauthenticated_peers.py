@@ -18,6 +18,7 @@ from ...swarm import (
     Hello,
     LeaseMessage,
     Locate,
+    NamedRenewal,
     Surrender,
     UpdateClaim,
     is_sealed,
@@ -74,7 +75,9 @@ class UnauthenticatedPeers(Component):
             return replace(message, claims=tuple(valid))
         if isinstance(message, Hello):
             # The peer must not become a replica, or have addresses excluded from allocation.
-            return replace(without_replication(message), served=())
+            return replace(without_replication(message), served=(), addresses=())
+        if isinstance(message, NamedRenewal):  # the peer may renew a lease, but not put a name into DNS
+            return replace(message, fqdn_flags=-1, hostname=b"")
         is_about_protected = (
             isinstance(message, (Found, Surrender))
             and message.address in pool

@@ -67,6 +67,7 @@ class PeerDiscovery(Component):
         return Hello(
             wants_answer, capabilities, context.incarnation, context.config.software, plan=self._leases.plan.digest,
             served=context.served, name=context.config.name, subnets=context.subnets_digest,
+            addresses=tuple(context.own_addresses),
         )  # fmt: skip
 
     def _multicast(self, hello: Hello, now: float, *, durable: bool = False) -> None:

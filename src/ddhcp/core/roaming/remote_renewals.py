@@ -3,6 +3,7 @@
 A client that has moved to another node still has an address of this node. The other node forwards the client's REQUEST
 as a RENEWLEASE, and gets a LEASEACK or LEASENAK. ``request_forwarding.py`` is the sending side. These messages stem
 from the C daemon ddhcpd, whose nodes are called *classic*. They name the client by its hardware address alone.
+For a client with a host name, ddhcp nodes send a NAMED-RENEWAL instead, which gets the same answers.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from ...swarm import (
     LEASENAK,
     RENEWLEASE,
     LeaseMessage,
+    NamedRenewal,
     Redirect,
 )
 from ..authority.authority import Authority
@@ -25,7 +27,7 @@ from ..bindings.granting import Granting
 from ..bindings.lease_time import Length
 from ..bindings.termination import Termination
 from ..compat.capabilities import follows_redirects, has_narrow_slots, retries_elsewhere
-from ..compat.classic import decode_address
+from ..compat.classic import decode_address, encode_address
 from ..identity.peer import Peer
 from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
@@ -34,6 +36,20 @@ from ..state.component import Component, State
 from ..state.lease import ASSIGNED, LEASED, SELF
 from ..state.relation import has_hardware, is_used_by
 from .request_forwarding import NAMES, Forwarding
+
+
+class _NamedApplicant(Applicant):
+    """A client at a peer that has forwarded its host name."""
+
+    def __init__(self, client: Applicant, named: NamedRenewal) -> None:
+        super().__init__(client.key, client.chaddr, client.scope, client.reservation, client.lease_s, client.peer)
+        self._named = named
+
+    def name(self) -> bytes:
+        return self._named.hostname
+
+    def fqdn_flags(self) -> int:
+        return self._named.fqdn_flags
 
 
 class RemoteRenewals(Component):
@@ -71,11 +87,24 @@ class RemoteRenewals(Component):
         if address is None:
             self._context.count("swarm.drop.outside-pool")
         elif message.command == RENEWLEASE:
-            self._on_renew(message, address, peer, now)
+            self._on_renew(message, address, None, peer, now)
         else:
             self._on_release(message, address, now)
 
-    def _on_renew(self, message: LeaseMessage, address: Address, peer: Peer, now: float) -> None:
+    def on_named_renewal(self, named: NamedRenewal, peer: Peer, now: float) -> None:
+        """Handle a forwarded renewal that has the client's host name."""
+        context = self._context
+        context.count(f"direct.recv_{NAMES[RENEWLEASE]}")
+        if named.address not in context.pool:
+            context.count("swarm.drop.outside-pool")
+            return
+        field = encode_address(named.address, peer, context.pool, attempt=1)
+        message = LeaseMessage(RENEWLEASE, field, named.xid, named.lease_time_s, named.chaddr)
+        self._on_renew(message, named.address, named, peer, now)
+
+    def _on_renew(
+        self, message: LeaseMessage, address: Address, named: NamedRenewal | None, peer: Peer, now: float
+    ) -> None:
         """Answer a forwarded renewal, or redirect its sender to the node that decides about the address."""
         key = keys.for_chaddr(message.chaddr)
         lease = self._leases.at(address)
@@ -89,9 +118,9 @@ class RemoteRenewals(Component):
         client = self._eligibility.at_peer(peer, key, message.chaddr, address)
         refusal = self._eligibility.refusal(client, address, FORWARDED, now)
         if refusal is None:
-            self._renew(message, address, client, peer, now)
+            self._renew(message, address, client if named is None else _NamedApplicant(client, named), peer, now)
         elif refusal is Refusal.UNPROBED:
-            retry = partial(self._on_renew, message, address, peer)
+            retry = partial(self._on_renew, message, address, named, peer)
             self._probes.probe(address, client.scope, now, retry, peer.address + message.chaddr)
         elif self._authority.node_for(address, now) != SELF:  # whatever the refusal, another node decides
             self._pass_on(message, address, peer, now)

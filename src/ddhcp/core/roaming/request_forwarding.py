@@ -8,6 +8,7 @@ its leases are asked. This node does not know them for certain, but computes the
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
@@ -18,17 +19,19 @@ from ...swarm import (
     RELEASE,
     RENEWLEASE,
     LeaseMessage,
+    NamedRenewal,
     Redirect,
 )
 from ..authority.authority import Authority
 from ..bindings.client_request import ClientRequest
-from ..compat.capabilities import may_have_replicas, stores_replicas
+from ..compat.capabilities import may_have_replicas, reads_forwarded_names, stores_replicas
 from ..compat.classic import approved_lease_s, encode_address, learn_byte_order
 from ..identity.peer import Peer
 from ..membership.ring_placement import REPLICAS_QUERIED, Placement
 from ..membership.startup_learning import Learning
 from ..safeguards import Safeguard
 from ..state.component import Component, State
+from ..state.limits import remember
 from .outcomes import RenewalAnswered
 from .pending_requests import PendingRequests
 
@@ -74,8 +77,13 @@ class Forwarding(Component):
         self.pending: PendingRequests[tuple[int, bytes], Forward] = PendingRequests(
             RETRY_DELAYS_S, MAX_FORWARDS, send=self._send, on_timeout=self._on_timeout
         )
+        self._offered_names: OrderedDict[tuple[Address, bytes], bytes] = OrderedDict()  # by address and client key
 
     # --- requests ---------------------------------------------------------------------------------
+
+    def note_offer(self, request: ClientRequest, address: Address) -> None:
+        """Keep the host name of a client that is offered a peer's address, since its REQUEST may not repeat it."""
+        remember(self._offered_names, (address, request.key), request.name(), MAX_FORWARDS)
 
     def forward_request(
         self, request: ClientRequest, address: Address, lease_s: int, owner: NodeIdentity, now: float
@@ -114,9 +122,15 @@ class Forwarding(Component):
     def _send_lease_message(
         self, command: int, to: NodeIdentity, request: ClientRequest, address: Address, lease_s: int, attempt: int = 1
     ) -> None:
-        """Send a classic (ddhcpd) lease message, with the address in the byte order of the receiver."""
-        field = encode_address(address, self._peers.get(to), self._context.pool, attempt)
-        data = self._context.codec.lease_message(command, field, request.xid, lease_s, request.chaddr)
+        """Send a lease message in the receiver's form: with the client's name, or classic and in its byte order."""
+        peer = self._peers.get(to)
+        codec = self._context.codec
+        name = request.name() or self._offered_names.get((address, request.key), b"")
+        if name and command == RENEWLEASE and peer is not None and reads_forwarded_names(peer):
+            data = codec.write(NamedRenewal(address, request.xid, request.chaddr, lease_s, request.fqdn_flags(), name))
+        else:
+            field = encode_address(address, peer, self._context.pool, attempt)
+            data = codec.lease_message(command, field, request.xid, lease_s, request.chaddr)
         self._context.unicast(data, to, NAMES[command])
 
     def _send(self, forward: Forward, attempt: int, now: float) -> None:
@@ -154,6 +168,7 @@ class Forwarding(Component):
 
     def _answered(self, forward: Forward, lease_s: int) -> None:
         self.pending.take((forward.request.xid, forward.request.chaddr))
+        self._offered_names.pop((forward.address, forward.request.key), None)
         self._report(forward, lease_s)
 
     def _on_timeout(self, forward: Forward, now: float) -> None:

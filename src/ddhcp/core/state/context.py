@@ -18,6 +18,7 @@ from ...swarm import (
     MAX_CLAIMS_PER_PACKET,
     SEALED_CLAIMS_PER_PACKET,
     ExtensionMessage,
+    InterfaceAddress,
     ServedLink,
     SwarmCodec,
 )
@@ -116,6 +117,9 @@ class Context:
         self.link_up = False
         self.link_up_at = LONG_AGO
         self.served: tuple[ServedLink, ...] = ()
+        self.own_addresses: list[InterfaceAddress] = []  # this machine's other IPv4 addresses in the ranges
+        self.own_addresses6: tuple[int, ...] = ()  # of all its interfaces
+        self.node_macs: dict[Address, bytes] = {}  # for each address in the ranges that a node has: its interface's MAC
         self.served_addresses = self.ever_served = AddressSet()
         self.subnets_digest = b""
         self.stopping_since = math.inf

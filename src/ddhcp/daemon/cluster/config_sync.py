@@ -12,11 +12,13 @@ import math
 import random
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Final
 
+from ...core.membership.configuration_delay import FETCHING_S, MEETING_S
 from ...primitives.identifiers import NodeIdentity
 from ..shared_config.manager import ConfigManager
+from ..shared_config.records import BUCKETS
 from .config_transfer import Digests, SnapshotClient, SnapshotServer
 from .legacy_reservations import LegacyReservations
 from .messages import ConfigChunk, ConfigMessage, ConfigRequest, ConfigState, ConfigSummary, Send
@@ -26,6 +28,7 @@ FANOUT: Final = 4  # peers that are notified of a change; each passes it on
 SMALL_SWARM: Final = 8  # up to this many peers, every one is followed up until it has caught up
 STARTUP_S: Final = 15.0  # during which a node checks often, to be configured before it serves clients
 STARTUP_INTERVAL_S: Final = 0.25
+AWAITED_INTERVAL_S: Final = 0.05  # between looks at the first comparison, while clients wait for its result
 STARTUP_PEERS: Final = 2  # asked at a time; a node that has heard few peers so far may be in a large mesh
 SMALL_INTERVAL_S: Final = 4.0
 LARGE_INTERVAL_S: Final = 30.0
@@ -35,6 +38,20 @@ RETURNED_SHARE: Final = 4  # if one in this many peers reappears, this node was 
 MAX_MERGED: Final = 64  # digests of states that were merged already, and so need no download
 MAX_PENDING: Final = 16  # peers waiting for a download
 _OPTED_OUT: Final = None  # in place of a peer's digests: it does not use the shared configuration
+_NO_RECORDS: Final = hash((0,) * BUCKETS)
+
+
+@dataclass(slots=True)
+class _FirstFetch:
+    """The comparison for which clients wait. It begins at ``met_at()``, when the first peer is heard."""
+
+    met_at: Callable[[], float]
+    on_done: Callable[[], None]
+    looked_at: float = -math.inf
+    has_begun: bool = False
+
+    def deadline(self) -> float:
+        return max(self.met_at(), self.looked_at + AWAITED_INTERVAL_S)
 
 
 class ConfigSync:
@@ -64,7 +81,34 @@ class ConfigSync:
         self._started_at = math.inf  # becomes the time of the first check
         self._check_at = 0.0
         self._changed_at = self._random_comparison_at = -math.inf
+        self._first_fetch: _FirstFetch | None = None
+        self._has_records_of_peer = False  # all records of some peer that has any
         manager.on_change = self._on_change
+
+    def fetch_first(self, met_at: Callable[[], float], on_done: Callable[[], None]) -> None:
+        """Compare as soon as a peer is heard, and call ``on_done`` once its records are in force, or are overdue."""
+        self._first_fetch = _FirstFetch(met_at, on_done)
+
+    def _continue_first_fetch(self, fetch: _FirstFetch, now: float) -> None:
+        fetch.looked_at = now
+        waited_s = now - fetch.met_at()
+        peers = self._peers(now)
+        if waited_s >= FETCHING_S or self._is_up_to_date(peers, waited_s):
+            self._first_fetch = None
+            fetch.on_done()
+        elif peers and not fetch.has_begun:
+            fetch.has_begun = True
+            self._check_at = now
+
+    def _is_up_to_date(self, peers: Sequence[NodeIdentity], waited_s: float) -> bool:
+        """Return whether this node has a peer's records, or enough peers have none."""
+        if self._to_fetch or self._client.is_busy:
+            return False
+        # The first peer to answer may have rebooted without a disk too, so give the others the time to be heard.
+        has_met_peers = any(self._manager.shared.digests) or waited_s >= MEETING_S
+        without_records = [state for state in self._reported.values() if state in (_OPTED_OUT, _NO_RECORDS)]
+        answers = len(without_records) + len(self.legacy.peers)
+        return self._has_records_of_peer or (has_met_peers and 0 < min(len(peers), SMALL_SWARM) <= answers)
 
     def summary(self, *, wants_reply: bool = False) -> ConfigSummary:
         """Build the message that gives peers the digests and state of this node's shared configuration."""
@@ -105,6 +149,8 @@ class ConfigSync:
         is_equal = ours == summary.digests
         theirs = self._manager.shared.digests if is_equal else summary.digests
         self._reported[source] = hash(theirs) if takes_part else _OPTED_OUT
+        if takes_part and any(theirs) and (is_equal or theirs in self._merged_states):
+            self._has_records_of_peer = True
         if summary.wants_reply:
             self._send(source, replace(self.summary(), digests=ours))
         if takes_part and not is_equal and self._manager.is_enabled and len(self._to_fetch) < MAX_PENDING:
@@ -121,6 +167,7 @@ class ConfigSync:
     def _fetch(self, source: NodeIdentity, digests: Digests, now: float) -> None:
         def on_merged() -> None:
             self._merged_states.append(digests)
+            self._has_records_of_peer = True
             self._send(source, self.summary())
 
         self._client.fetch(source, on_merged, now)
@@ -133,7 +180,8 @@ class ConfigSync:
         """Return when :meth:`run` is due to synchronise the shared configuration."""
         if self._has_changed or (self._to_fetch and not self._client.is_busy):
             return 0.0
-        return min(self._check_at, self._client.deadline())
+        look_at = math.inf if self._first_fetch is None else self._first_fetch.deadline()
+        return min(self._check_at, self._client.deadline(), look_at)
 
     def run(self, now: float) -> None:
         """Announce configuration changes, continue downloads and compare with peers."""
@@ -145,6 +193,8 @@ class ConfigSync:
             behind = self._outdated_peers(self._peers(now)) if self._manager.is_enabled else []
             for peer in self._rng.sample(behind, min(FANOUT, len(behind))):
                 self.compare(peer)
+        if self._first_fetch is not None and now >= self._first_fetch.deadline():
+            self._continue_first_fetch(self._first_fetch, now)
         if now >= self._check_at:
             self._check(now)
 
@@ -179,7 +229,8 @@ class ConfigSync:
         self.legacy.peers &= self._known_peers
         self._started_at = min(self._started_at, now)
         has_compared = bool(self.legacy.peers) or any(state is not _OPTED_OUT for state in self._reported.values())
-        is_starting = not has_compared and now < self._started_at + STARTUP_S
+        do_clients_wait = self._first_fetch is not None and now >= self._first_fetch.met_at()
+        is_starting = do_clients_wait or (not has_compared and now < self._started_at + STARTUP_S)
         usual_interval_s = SMALL_INTERVAL_S if len(peers) <= SMALL_SWARM else LARGE_INTERVAL_S
         interval_s = STARTUP_INTERVAL_S if is_starting else usual_interval_s
         self._check_at = now + interval_s * self._rng.uniform(0.5, 1.5)

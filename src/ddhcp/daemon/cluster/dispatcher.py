@@ -80,6 +80,12 @@ class ClusterDispatcher:
         # The callers that wait for the end of a query of all leases: their deadline, the query, and their result.
         self._waiting: list[tuple[float, LeaseQuery, Deferred[float]]] = []
 
+    def await_configuration(self) -> None:
+        """At the start, have clients delayed until the peers' shared options are known. Sharing those needs a key."""
+        if self._config.is_enabled and self._config.has_key:
+            self._feed(e.AwaitConfiguration(True))
+            self._sync.fetch_first(self._node.first_authenticated_at, lambda: self._feed(e.AwaitConfiguration(False)))
+
     def deadline(self) -> float:
         """Return when :meth:`run` is due to send or retry management messages; infinity if never."""
         return min([part.deadline() for part in self._timed] + [until for until, _, _ in self._waiting])

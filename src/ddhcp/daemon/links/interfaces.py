@@ -175,6 +175,17 @@ def interface_with_address(address: bytes) -> str | None:
     return next((socket.if_indextoname(index) for index, own, _, _ in all_addresses() if own == address), None)
 
 
+def hardware_addresses() -> dict[int, bytes]:
+    """Return the MAC address of each interface that has one, by the interface's index. Raises OSError."""
+    with contextlib.closing(NetlinkClient()) as kernel:
+        answer = kernel.request(_RTM_GETLINK, _NLM_F_DUMP, _LINK_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0))
+    macs = {}
+    for body in (body for kind, body in answer if kind == _RTM_NEWLINK):
+        _, _, index, _, _ = _LINK_INFO.unpack_from(body)
+        macs[index] = dict(read_attributes(body, _LINK_INFO.size)).get(_IFLA_ADDRESS, b"")
+    return {index: mac for index, mac in macs.items() if len(mac) == 6}
+
+
 def all_addresses() -> Iterator[tuple[int, bytes, int, int]]:
     """Yield the interface index, bytes, first eight flags and prefix length of each IP address. Raises OSError."""
     with contextlib.closing(NetlinkClient()) as kernel:

@@ -14,8 +14,11 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Final
 
+from ...core.events import MachineAddresses
 from ...core.state.limits import remember
-from .interfaces import ChangeMonitor, all_addresses
+from ...primitives.identifiers import Address
+from ...swarm import InterfaceAddress
+from .interfaces import ChangeMonitor, all_addresses, hardware_addresses
 
 MAX_FORMER: Final = 256  # addresses that are gone; the oldest is forgotten
 _IFA_F_DEPRECATED: Final = 0x20
@@ -34,12 +37,18 @@ class OwnAddress:
 
 
 class OwnAddresses:
-    """Call :meth:`refresh` when ``fileno()`` is readable. ``client_names()``: the client interfaces."""
+    """Call :meth:`refresh` when ``fileno()`` is readable. ``client_names()``: the client interfaces.
+
+    ``current`` has the addresses of all interfaces, and is passed to ``on_change`` when they change.
+    """
 
     def __init__(self, client_names: Callable[[], Collection[str]]) -> None:
         self._client_names = client_names
         self._monitor = ChangeMonitor()
+        self.current = MachineAddresses(())
+        self.on_change: Callable[[MachineAddresses], None] = lambda addresses: None
         self._of_machine: set[IPv4Address | IPv6Address] = set()
+        self._reported: list[tuple[int, IPv4Address | IPv6Address]] = []
         self._present: list[OwnAddress] = []
         self._former: OrderedDict[IPv4Address | IPv6Address, str] = OrderedDict()  # with the interface
         self.refresh()
@@ -69,6 +78,18 @@ class OwnAddresses:
                 for index, address, flags in current
                 if index in names
             ]
+            self._report([(index, address) for index, address, _ in current])
+
+    def _report(self, addresses: list[tuple[int, IPv4Address | IPv6Address]]) -> None:
+        """Report changed addresses, each given with the index of its interface."""
+        if addresses == self._reported:
+            return
+        macs = hardware_addresses()
+        self._reported = addresses
+        ipv4 = [(Address(int(each)), macs.get(index, bytes(6))) for index, each in addresses if each.version == 4]
+        ipv6 = [int(each) for _, each in addresses if each.version == 6 and not each.is_link_local]
+        self.current = MachineAddresses(tuple(InterfaceAddress(*each) for each in ipv4), tuple(ipv6))
+        self.on_change(self.current)
 
     def of_machine(self) -> list[str]:
         """Return the addresses of all interfaces, but for those of the loopback network."""

@@ -152,7 +152,7 @@ class GuardedNode:
             self._log.write(logging.WARNING, "sender-muted", {"sender": sender_of(event), "seconds": int(seconds)})
 
     def _remember_command(self, event: e.Event) -> None:
-        """Keep the latest command about each option and address, and a stop, for :meth:`reset` to return."""
+        """Keep the latest command about each option and address, the machine's addresses and a stop, for a reset."""
         commands = self._commands
         if isinstance(event, (e.SetOption, e.RemoveOption)):
             commands["option", event.code] = event
@@ -163,5 +163,7 @@ class GuardedNode:
             commands.pop(("hold", event.address), None)
             if event.held:
                 commands["hold", event.address] = event
+        elif isinstance(event, e.MachineAddresses):
+            commands["addresses", 0] = event
         elif isinstance(event, e.Stop):
             commands["stop", 0] = event

@@ -127,7 +127,9 @@ class Allocator(Component):
         return self._eligibility.refusal(client, reserved, OFFER, now) is None
 
     def is_valid_for(self, address: Address, exchange: Exchange) -> bool:
-        """Return whether the configuration lets the client have ``address``."""
+        """Return whether the configuration lets the client have ``address``, and no node uses that address."""
+        if self._eligibility.is_used_by_node(exchange, address):
+            return False
         return self._eligibility.policy_mismatch(exchange, address) is None
 
     def ensure_owner(self, address: Address, now: float) -> None:

@@ -11,6 +11,7 @@ from functools import partial
 from ....primitives.identifiers import Address
 from ...bindings.granting import Granting
 from ...bindings.lease_time import TO_FORWARD, TO_OFFER, LeaseTimes, Length
+from ...membership.configuration_delay import ConfigurationDelay
 from ...state.component import Component, State
 from ...state.lease import OFFERED, SELF, Lease
 from ..conflicts.detector import ConflictDetector
@@ -30,6 +31,7 @@ class LeaseCommitter(Component):
         allocator: Allocator,
         conflicts: ConflictDetector,
         replies: ReplySender,
+        configuration: ConfigurationDelay,
     ) -> None:
         super().__init__(state)
         self._lease_times = lease_times
@@ -37,6 +39,7 @@ class LeaseCommitter(Component):
         self._allocator = allocator
         self._conflicts = conflicts
         self._replies = replies
+        self._configuration = configuration
 
     def hold(self, exchange: Exchange, address: Address, now: float) -> None:
         """Set aside an address that is about to be offered to a client."""
@@ -91,6 +94,8 @@ class LeaseCommitter(Component):
         self, exchange: Exchange, address: Address, length: Length, now: float, *, is_rapid: bool = False
     ) -> None:
         """Acknowledge a lease that this node or a peer has granted."""
+        if self._configuration.is_awaited and now < self._configuration.ends_at():
+            return  # the request came before the first peer was heard; the client repeats it
         self._replies.ack(exchange, address, length, now, is_rapid=is_rapid)
         if not is_rapid:
             self._allocator.ensure_supply(exchange.policy.scope, now)

@@ -90,6 +90,7 @@ class Links6(Component):
     def _exclude_servers(self, slots: SlotPlan) -> None:
         """Keep the addresses of this node, and of the configured relays and servers, from being leased."""
         own = [address for link in self.links.values() for address, _ in link.addresses]
+        own += [address for address in self._context.own_addresses6 if address not in own]
         self.own_slots = [slot for address in own if (slot := slots.configured_slot(address, BITS)) is not None]
         named = [slots.configured_slot(address, BITS) for address in _infrastructure(self._context.config.policy)]
         for slot in (*self.own_slots, *named):

@@ -50,7 +50,7 @@ class Registrations(Component):
     def refresh(self) -> None:
         """After the ranges have changed, exclude the registered addresses from them again."""
         for slot in self.by_slot:
-            self._address_space.set_registered(slot, True)
+            self._address_space.set_in_use(slot, True)
 
     def refusal(self, transaction: Transaction) -> str:
         """Return why the address in a message is not registered, or "" (RFC 9686 4.2.1)."""
@@ -128,7 +128,7 @@ class Registrations(Component):
         self._devices[row.address] = device
         slots[row.address] = None
         self._ends.set(row.address, row.expires_at)
-        self._address_space.set_registered(row.address, True)
+        self._address_space.set_in_use(row.address, True)
         self._in_order = None
         if 0 < self._context.config.policy.limits.identities_per_mac < len(slots):
             self.end(next(iter(slots)), now)
@@ -150,7 +150,7 @@ class Registrations(Component):
         """End a registration. Returns False if there is none."""
         row = self._remove(slot)
         if row is not None:
-            self._address_space.set_registered(slot, False)
+            self._address_space.set_in_use(slot, False)
             ended = StoredLease(slot, row.identity, row.chaddr, "expired", min(now, row.expires_at), ipv6=row.binding6)
             self._context.log(logging.INFO, "dhcp6-registration-ended", **self._note(ended))
         return row is not None
