@@ -52,11 +52,13 @@ $(VENV)/runtime.stamp: requirements/runtime.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
 		{ echo "ddhcp needs Python 3.11 or later; name one with make PYTHON=..." >&2; exit 1; }
 	@PYTHON=$(PYTHON) tools/need venv=python3-venv
-	@test -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
+	@test -x $(BIN)/pip || tools/as-owner $(PYTHON) -m venv $(VENV)
 	@echo "Installing into $(VENV)"
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/runtime.lock
-	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
-	@touch $@
+	@tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/runtime.lock
+	@tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
+	@# The launchers write no bytecode under sudo, so each start would compile the sources.
+	@test -O . || tools/as-owner $(BIN)/python -m compileall -q src
+	@tools/as-owner touch $@
 
 # uv takes a fraction of pip's time, but does not read pip's configuration, which may name the only reachable index.
 $(VENV)/dev.stamp: requirements/dev.lock $(VENV)/runtime.stamp
@@ -136,8 +138,8 @@ build/compiled.stamp: build/packages.stamp
 compiled: build/compiled.stamp ## build the wheels, and unpack the compiled one in build/compiled
 
 demo: venv ## watch a client keep its address while it roams through a mesh of three nodes
-	@tools/unpack demo || echo "Going on with the programs that this machine has."
-	@$(BIN)/network-test demo
+	@tools/as-owner tools/unpack demo || echo "Going on with the programs that this machine has."
+	@./network-test demo
 
 test: venv-dev ## run the quick tests, with real DHCP clients in network namespaces
 	@tools/unpack test || echo "Going on with the programs that this machine has."

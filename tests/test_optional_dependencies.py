@@ -1,4 +1,4 @@
-"""With only the standard library, each command either runs or names the missing package."""
+"""With only the standard library, each command either runs or names the missing or outdated package."""
 
 from __future__ import annotations
 
@@ -9,18 +9,27 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.console.optional_dependencies import install_hint
+from ddhcp.console import optional_dependencies
+from ddhcp.console.optional_dependencies import OLDEST, install_hint, lack
 
 ROOT = Path(__file__).resolve().parent.parent
-COMMANDS = sorted(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"])
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+COMMANDS = sorted(PROJECT["scripts"])
 
 
-def run(*words: str) -> subprocess.CompletedProcess[str]:
-    """Run a command from the checkout without site packages."""
-    launcher = ROOT / "tools" / "launch.py"
-    return subprocess.run(
-        [sys.executable, "-S", "-P", str(launcher), *words], capture_output=True, text=True, check=False
-    )
+def run(name: str, *words: str, packages: Path = ROOT / "src") -> subprocess.CompletedProcess[str]:
+    """Run a command with only the standard library and ``packages``."""
+    module = PROJECT["scripts"][name].partition(":")[0]
+    program = f"import sys; sys.path.append({str(packages)!r}); from {module} import main; sys.exit(main())"
+    command = [sys.executable, "-S", "-I", "-c", program, *words]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def install(directory: Path, module: str, *metadata: str) -> None:
+    (directory / module).mkdir()
+    (directory / module / "__init__.py").touch()
+    for name in metadata:
+        (directory / name).mkdir()
 
 
 @pytest.mark.slow
@@ -44,7 +53,7 @@ def test_the_daemon_names_the_packages_needed_for_http() -> None:
     result = run("ddhcp", "--http", "8067", "--print-config", "-N", "10.0.0.0/24")
     assert result.returncode == 2
     (line,) = result.stderr.splitlines()
-    assert line.endswith("get them with `pip install starlette uvicorn prometheus-client`")
+    assert line.endswith(f"to use HTTP: the Python package starlette is missing; run `make venv` in {ROOT}")
 
 
 @pytest.mark.slow
@@ -57,7 +66,7 @@ def test_the_daemon_needs_a_library_for_etcd(action: str, tmp_path: Path) -> Non
     assert result.returncode == 2
     assert result.stderr.splitlines() == [
         "ddhcp: to use etcd: the Python package etcd3gw is missing; "
-        "get it with `pip install etcd3gw` or `apt install python3-etcd3gw`"
+        "run `pip install etcd3gw --upgrade` or, on Debian 12 and later, `apt install python3-etcd3gw`"
     ]
 
 
@@ -68,9 +77,58 @@ def test_a_missing_package_is_named_in_one_line(words: tuple[str, ...], package:
     result = run(*words)
     assert result.returncode == 2
     assert result.stderr.splitlines() == [
-        f"{words[0]}: the Python package {package} is missing; "
-        f"get it with `pip install {package}` or `apt install python3-{package}`"
+        f"{words[0]}: the Python package {package} is missing; run `make venv` in {ROOT}"
     ]
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize(
+    ("command", "package", "version"),
+    [
+        ("network-test status", "pyroute2", "0.7.2"),
+        ("ddhcp --print-config -N 10.0.0.0/24 --http 8067", "starlette", "0.26.1"),
+    ],
+)
+def test_debians_outdated_package_is_named_in_one_line(
+    command: str, package: str, version: str, tmp_path: Path
+) -> None:
+    (tmp_path / "ddhcp").symlink_to(ROOT / "src/ddhcp")
+    install(tmp_path, package, f"{package}-{version}.dist-info")
+    result = run(*command.split(), packages=tmp_path)
+    assert result.returncode == 2
+    (line,) = result.stderr.splitlines()
+    assert f"{package} {version} in {tmp_path} is older than the required {OLDEST[package]}; run `make venv`" in line
+
+
+@pytest.mark.parametrize(
+    ("package", "module", "metadata", "remedy"),
+    [
+        ("dnspython", "dns", ["dnspython-2.0.0.egg-info"], "`apt install python3-dnspython`"),
+        ("pyroute2", "pyroute2", ["pyroute2-0.7.2-py3.11.egg-info"], "; run `pip install pyroute2 --upgrade`"),
+        ("prometheus-client", "prometheus_client", ["prometheus_client-0.9.0.dist-info"], "client --upgrade`"),
+        ("pyroute2", "pyroute2", ["pyroute2-0.10.0rc1.dist-info"], None),
+        ("pyroute2", "pyroute2", ["pyroute2-0.7.2.dist-info", "pyroute2-0.9.dist-info"], None),
+        ("pyroute2", "pyroute2", [], None),
+    ],
+)
+def test_an_installed_ddhcp_advises_apt_only_where_that_helps(
+    package: str, module: str, metadata: list[str], remedy: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    install(tmp_path, module, *metadata)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.delitem(sys.modules, module, raising=False)
+    monkeypatch.setattr(optional_dependencies, "__file__", "/usr/lib/ddhcp/ddhcp/console/optional_dependencies.py")
+    if remedy is None:
+        assert lack(package) is None
+    else:
+        assert lack(package).endswith(remedy)
+
+
+def test_the_oldest_versions_are_those_that_pip_requires() -> None:
+    extras = [PROJECT["optional-dependencies"][name] for name in ("dns", "etcd", "http", "notify")]
+    required = dict(line.split(">=") for lines in (PROJECT["dependencies"], *extras) for line in lines)
+    del required["cryptography"]  # no command fails without it
+    assert required == OLDEST
 
 
 def test_a_missing_ddhcp_module_gets_no_install_hint() -> None:

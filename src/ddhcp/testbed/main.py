@@ -6,7 +6,7 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from ..console.optional_dependencies import install_hint
+from ..console.optional_dependencies import FOR_HTTP, FOR_TESTBED, lack
 from . import programs
 
 _EPILOG = """\
@@ -69,11 +69,12 @@ def build_parser() -> argparse.ArgumentParser:
 def main(argv: Sequence[str] | None = None) -> int:
     """Run ``network-test`` and return the exit status."""
     arguments = build_parser().parse_args(argv)
-    try:
-        from .commands import execute  # imported late, so that --help works without the optional dependencies
-    except ModuleNotFoundError as error:
-        print(f"network-test: {install_hint(error)}", file=sys.stderr)
+    libraries = (*FOR_TESTBED, *FOR_HTTP) if arguments.command == "play" else FOR_TESTBED
+    if problem := lack(*libraries):
+        print(f"network-test: {problem}", file=sys.stderr)
         return 2
+    from .commands import execute  # imported late, so that --help works without the libraries
+
     return execute(arguments)
 
 

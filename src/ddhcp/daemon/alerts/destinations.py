@@ -9,12 +9,12 @@ import hashlib
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 from urllib.parse import parse_qs
 
 from ...console.errors import StartError
+from ...console.optional_dependencies import why_unusable
 from ..process.secret_files import read_secret
 
 MAX_URLS: Final = 8  # each URL takes a thread, and the systemd unit allows 64 tasks
@@ -74,8 +74,8 @@ def parse_destinations(lines: Iterable[str]) -> list[Destination]:
         if scheme is None or not url.isprintable():
             raise StartError(f"alert URL {number} is no URL; write {EXAMPLES}")
         destinations.append(Destination(f"URL {number} ({scheme[1].lower()})", url))
-    if destinations and find_spec("apprise") is None:
-        raise StartError("alerts need Apprise; install ddhcp with the extra `notify`, or Debian's package apprise")
+    if destinations and (cause := why_unusable("apprise")):
+        raise StartError(f"to send alerts: {cause}; install ddhcp with the extra `notify`, or Debian's package apprise")
     return destinations
 
 

@@ -7,11 +7,11 @@ import contextlib
 import logging
 import threading
 from collections.abc import Container, Iterable, Mapping
-from importlib.util import find_spec
 from ipaddress import ip_address
 from typing import Any
 
 from ...console.errors import StartError
+from ...console.optional_dependencies import FOR_HTTP, lack
 from ...primitives.histogram import Histogram
 from ...settings.listen_address import LOOPBACK, ListenAddress
 from ...system.gil import shorten_switch_interval
@@ -23,14 +23,12 @@ from .acceptor import Acceptor
 from .access import READ_ACCESS_HINT, Access
 
 STOP_TIMEOUT_S = 2.0
-_PACKAGES = ("starlette", "uvicorn", "prometheus-client")
 
 
 def require_libraries() -> None:
-    """Raise :class:`StartError` if a package that HTTP needs is missing."""
-    missing = " ".join(name for name in _PACKAGES if find_spec(name.replace("-", "_")) is None)
-    if missing:
-        raise StartError(f"HTTP needs Python packages that are missing; get them with `pip install {missing}`")
+    """Raise :class:`StartError` if a package that HTTP needs is missing or too old."""
+    if problem := lack(*FOR_HTTP):
+        raise StartError(f"to use HTTP: {problem}")
 
 
 class HttpServer:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ...console.errors import StartError
+from ...console.optional_dependencies import lack
 from ...dhcp import FqdnPolicy
 from ...settings import Settings, names, with_error_source
 from ..process.secret_files import creation_hint, read_secret
@@ -19,10 +20,6 @@ from .ddns.tsig_key import TsigKey, parse_key
 
 MAX_KEY_FILE_BYTES = 16384
 _MAKE_KEY = "tsig-keygen ddhcp"
-_NEEDS_DNSPYTHON = (
-    f"{names.DDNS_SERVERS.key} needs the Python package dnspython; "
-    "install it with `pip install dnspython` or `apt install python3-dnspython`"
-)
 
 
 class DdnsConfig(NamedTuple):
@@ -64,11 +61,13 @@ class NamesConfig:
         assert self.ddns is not None
         if self.key_error is not None:
             raise StartError(f"{self.key_error}; then restart the daemon")
+        if problem := lack("dnspython"):
+            raise StartError(f"to use {names.DDNS_SERVERS.key}: {problem}")
         try:
             from .ddns.client import DnsClient
             from .ddns.updates import DnsUpdates
-        except ImportError:
-            raise StartError(_NEEDS_DNSPYTHON) from None
+        except ImportError as error:  # dnspython needs standard modules that a router may lack
+            raise StartError(f"to use {names.DDNS_SERVERS.key}: {error}; install the full package python3") from None
         clients = [DnsClient(*names.parse_server(server), self.key) for server in self.ddns.servers]
         return DnsUpdates(clients, self.ddns.ttl_s)
 

@@ -10,8 +10,10 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from ...console.errors import StartError
-from ...console.optional_dependencies import install_hint
+from ...console.optional_dependencies import install_hint, lack
 
+if _problem := lack("etcd3gw"):
+    raise StartError(f"to use etcd: {_problem}")
 try:
     from etcd3gw import Etcd3Client
     from requests import PreparedRequest, Response, Session

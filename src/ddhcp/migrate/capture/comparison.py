@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
 
-from ...console.optional_dependencies import install_hint
+from ...console.optional_dependencies import lack
 from ...core.config import NodeConfig
 from ...core.policy import Network, Policy, finder
 from ...core.pool import dotted
@@ -119,10 +119,10 @@ def compare(
 
 def _read(paths: Sequence[Path], model: ImportModel) -> tuple[Traffic, list[str]]:
     """Read the captures, and return their exchanges and the warnings for the report."""
-    try:
-        from .packets import read_packets  # an import without a capture needs no dpkt
-    except ModuleNotFoundError as error:
-        raise ImportFailed(install_hint(error)) from None
+    if problem := lack("dpkt"):
+        raise ImportFailed(problem)
+    from .packets import read_packets  # an import without a capture needs no dpkt
+
     traffic = Traffic()
     warnings = list[str]()
     for path in paths:

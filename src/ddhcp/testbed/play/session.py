@@ -8,8 +8,6 @@ import signal
 import sys
 from collections.abc import Iterator
 
-from ...console.errors import StartError
-from ...daemon.http.service import require_libraries
 from ..network import TestbedError
 from .devices import Devices
 from .village import ISLAND, NODES, Village
@@ -28,10 +26,6 @@ Ctrl-C or `quit` ends the mesh, and leaves nothing behind."""
 
 def run() -> int:
     """Run the mesh until the user ends it, and return the exit status. Raises :class:`TestbedError`."""
-    try:
-        require_libraries()
-    except StartError as error:
-        raise TestbedError(str(error)) from None
     with contextlib.suppress(KeyboardInterrupt), contextlib.closing(Village()) as village:
         print(f"Starting a mesh of {len(NODES)} nodes: {', '.join(NODES)}.", flush=True)
         village.open()

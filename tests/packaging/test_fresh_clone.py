@@ -1,0 +1,90 @@
+"""The launchers of a checkout in which nothing is built, on a Python without libraries."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+FILES = "LICENSE Makefile README.md ddhcp ddhcpctl network-test packaging pyproject.toml requirements setup.py tools"
+FIRST_COMMANDS = """
+./network-test net-init 2
+trap './network-test net-stop' EXIT
+./network-test srv-start 0 ./ddhcp -d -t 3
+./network-test clt-start 0 --client dhclient
+until ./network-test ctl 0 leases --json | grep '"leased"'; do sleep 1; done
+"""
+
+
+@pytest.fixture
+def clone() -> Iterator[Path]:
+    """A checkout without its sources. The neighbouring directory bin is first in PATH."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as name:  # other users cannot enter pytest's directories
+        place = Path(name)
+        (place / "clone").mkdir()
+        (place / "bin").mkdir()
+        subprocess.run(["cp", "-a", *FILES.split(), place / "clone"], cwd=ROOT, check=True)
+        yield place / "clone"
+
+
+def add_program(clone: Path, name: str, script: str) -> None:
+    path = clone.parent / "bin" / name
+    path.write_text(f"#!/bin/sh\n{script}\n")
+    path.chmod(0o755)
+
+
+def type_in(clone: Path, script: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = {"PATH": f"{clone.parent}/bin:{os.environ['PATH']}", **variables}
+    return subprocess.run(
+        ["sh", "-ec", script], cwd=clone, env=environment, capture_output=True, text=True, timeout=600, check=False
+    )
+
+
+def with_make(clone: Path, make: str, command: str) -> subprocess.CompletedProcess[str]:
+    (clone / "src").symlink_to(ROOT / "src")
+    add_program(clone, "python3", f'exec {sys.executable} -S "$@"')
+    add_program(clone, "make", make)
+    return type_in(clone, command)
+
+
+@pytest.mark.parametrize("command", ["network-test status", "ddhcp --print-config --http 8067", "ddhcpctl -C ./no top"])
+def test_a_command_that_lacks_a_library_builds_the_venv_and_runs_there(clone: Path, command: str) -> None:
+    name, _, arguments = command.partition(" ")
+    add_program(clone, "built", 'echo "$@"')
+    result = with_make(clone, f"echo Installing; install -D ../bin/built .venv/bin/{name}", f"./{command}")
+    assert (result.returncode, result.stdout) == (0, f"{arguments}\n")
+    assert f"is missing, so {clone}/.venv is built first" in result.stderr
+
+
+def test_a_failed_build_names_make_venv(clone: Path) -> None:
+    result = with_make(clone, "echo no network; false", "./network-test status")
+    assert result.returncode == 2
+    assert "no network" in result.stderr
+    assert f"run `make venv` in {clone}" in result.stderr
+
+
+def test_a_command_that_needs_no_library_builds_nothing(clone: Path) -> None:
+    result = with_make(clone, "false", "./ddhcp --version; ./network-test --help")
+    assert (result.returncode, result.stderr) == (0, "")
+
+
+@pytest.mark.netns
+@pytest.mark.slow
+def test_the_first_commands_under_sudo_give_a_lease_and_leave_no_file_of_root(isolated: None, clone: Path) -> None:
+    shutil.copytree(ROOT / "src", clone / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
+    wheels = shutil.copytree(ROOT / "build/wheels", clone.parent / "wheels")
+    add_program(clone, "python3", 'exec /usr/bin/python3 -S "$@"')
+    subprocess.run(["chown", "-R", "nobody:", clone.parent], check=True)
+    result = type_in(clone, FIRST_COMMANDS, PIP_NO_INDEX="1", PIP_FIND_LINKS=str(wheels))
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert result.stderr.count(".venv is built first") == 1
+    owner = pwd.getpwnam("nobody").pw_uid
+    assert [path for path in clone.rglob("*") if path.lstat().st_uid != owner] == []
