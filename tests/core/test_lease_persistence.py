@@ -200,7 +200,7 @@ _STEPS = st.lists(
 @given(_STEPS)
 @example([("wait", 33), ("lease", 1), ("wait", 315), ("wait", 400), ("lease", 1), ("crash", 0)])
 def test_no_acknowledged_lease_is_missing_after_any_crash(steps: list[tuple[str, int]]) -> None:
-    """H2."""
+    """Leases survive a restart (H2)."""
     machine = PersistentNode(replace(CONFIG, renewal_slack_s=900))
     machine.pass_time(4)
     for step, number in steps:

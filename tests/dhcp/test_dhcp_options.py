@@ -348,7 +348,7 @@ def test_omitted_options_are_reported() -> None:
 
 
 def test_long_values_are_split() -> None:
-    """RFC 3396 6, C12."""
+    """Long options are split (RFC 3396 6, C12)."""
     assert pack_option(119, b"a" * 300) == b"\x77\xff" + b"a" * 255 + b"\x77\x2d" + b"a" * 45
 
 

@@ -312,7 +312,7 @@ class TestSize:
 
 
 class TestRelayAgentOption:
-    """C14, RFC 3046 2.2."""
+    """Relay agent information (option 82) is echoed unchanged (C14, RFC 3046 2.2)."""
 
     INFORMATION = b"\1\4port\2\0"
 

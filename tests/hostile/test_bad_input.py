@@ -241,7 +241,7 @@ def test_maximum_sizes(size: int) -> None:
 @pytest.mark.parametrize("code", [50, 51, 53, 54, 57, 58, 59, 80, 108, 116, 118])
 @pytest.mark.parametrize("size", [0, 1, 2, 3, 5, 8, 255])
 def test_a_numeric_option_of_wrong_length_counts_as_absent(code: int, size: int) -> None:
-    """CVE-2018-20679, CVE-2019-5747, rule A7."""
+    """A numeric option of the wrong length counts as absent (CVE-2018-20679, CVE-2019-5747, A7)."""
     # tests/rules.md: I17
     sizes = {50: 4, 51: 4, 53: 1, 54: 4, 57: 2, 58: 4, 59: 4, 80: 0, 108: 4, 116: 1, 118: 4}
     if size == sizes[code]:

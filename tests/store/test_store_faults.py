@@ -212,7 +212,7 @@ def test_the_memory_store_persists_nothing() -> None:
 
 @pytest.mark.parametrize("step", [-1e9, -3600, 0, 3600, 1e9])
 def test_a_step_of_the_wall_clock_does_not_matter_within_one_boot(path: Path, clocks: Clocks, step: float) -> None:
-    """H3."""
+    """Wall clock steps do not affect leases (H3)."""
     commit_and_close(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
     clocks.pass_time(10)
     clocks.wall += step
@@ -228,7 +228,7 @@ def test_time_passes_while_the_machine_is_off(path: Path, clocks: Clocks) -> Non
 
 
 def test_a_clock_that_starts_in_1970_lets_no_time_pass(path: Path, clocks: Clocks) -> None:
-    """M8."""
+    """No common clock is needed (M8)."""
     commit_and_close(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
     clocks.reboot(down_s=0, wall=12.0)
     assert load_store(path)[1][1].expires_at == pytest.approx(clocks.boot + 300, abs=TOLERANCE_S)

@@ -22,7 +22,7 @@ def test_g2_an_identifier_equal_to_the_hardware_address_is_the_same_client() -> 
 
 
 def test_g4_ignore_client_id() -> None:
-    """[ignoreChangingClientId], Q11."""
+    """A PXE ROM, its loader and the system share one MAC ([ignoreChangingClientId], Q11)."""
     segment = Segment(Policy(ignore_client_id=True))
     assert segment.lease(1, o61=b"\0a") == segment.lease(1, o61=b"\0b") == segment.lease(1)
 
@@ -38,7 +38,7 @@ def test_two_allocations_do_not_overlap() -> None:
 
 @pytest.mark.parametrize(("echoes", "expected"), [(True, b"\0id"), (False, None)])
 def test_c4_the_client_identifier_is_echoed_unless_disabled(echoes: bool, expected: bytes | None) -> None:
-    """RFC 6842 3, Q20."""
+    """Old devices refuse an echo of their identifier (RFC 6842 3, Q20)."""
     segment = Segment(Policy(echo_client_id=echoes))
     offer = segment.ask(discover(o61=b"\0id"))
     ack = segment.ask(request(o50=offer.address, o54=SERVER, o61=b"\0id"))

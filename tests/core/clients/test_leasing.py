@@ -60,7 +60,7 @@ def test_a_request_for_a_leased_address_gets_a_nak_and_the_holder_keeps_it() -> 
 
 
 def test_a_request_for_another_server_is_ignored_and_frees_the_offer() -> None:
-    """RFC 2131 4.3.2, rule D2."""
+    """A REQUEST that selects another server gets no reply (RFC 2131 4.3.2, D2)."""
     swarm = claimed(1)
     (offer,) = swarm.client_sends(0, message(c.DISCOVER))
     assert swarm.client_sends(0, message(c.REQUEST, o50=offer.yiaddr, o54=0x0A0000FE)) == []
@@ -69,7 +69,7 @@ def test_a_request_for_another_server_is_ignored_and_frees_the_offer() -> None:
 
 
 def test_init_reboot_from_another_network_gets_a_nak() -> None:
-    """RFC 2131 3.2 step 2, rule D5."""
+    """INIT-REBOOT on the wrong network gets a NAK (RFC 2131 3.2 step 2, D5)."""
     swarm = claimed(1)
     (nak,) = swarm.client_sends(0, message(c.REQUEST, o50=0xC0A80105))
     assert (nak.message_type, nak.yiaddr, nak.lease_time_s) == (c.NAK, 0, None)
@@ -119,7 +119,7 @@ def test_inform_is_answered_without_a_lease() -> None:
 
 
 def test_the_lease_is_saved_before_the_ack_is_sent() -> None:
-    """H1, RFC 2131 2.1."""
+    """A lease is on disk before the ACK (H1, RFC 2131 2.1)."""
     swarm = claimed(1)
     (offer,) = swarm.client_sends(0, message(c.DISCOVER))
     request = message(c.REQUEST, o50=offer.yiaddr, o54=SERVER_ID)
@@ -138,7 +138,7 @@ def test_no_lease_outlasts_the_claim_of_its_block() -> None:
 
 
 def test_blocks_and_leases_are_served_immediately_after_a_restart() -> None:
-    """H2."""
+    """Leases survive a restart (H2)."""
     swarm = claimed(1)
     address = lease(swarm, 0)
     index = POOL.index_of(address)

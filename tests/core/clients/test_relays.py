@@ -68,7 +68,7 @@ def test_c14_giaddr_and_option_82_are_logged() -> None:
 
 
 def test_c3_the_address_of_any_client_link_is_accepted_as_server_identifier() -> None:
-    """RFC 2131 4.1, M1."""
+    """All nodes may have one server identifier (RFC 2131 4.1, M1)."""
     segment = Segment()
     elsewhere = address("172.16.0.1")
     segment.feed(e.ClientLinkUp(e.ClientLink("client1", elsewhere, 24, SERVER_MAC)))

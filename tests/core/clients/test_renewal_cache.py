@@ -110,7 +110,7 @@ def test_a_changed_option_is_in_the_next_answer() -> None:
 
 
 def test_a_reload_that_enables_client_identifiers_invalidates_the_cache() -> None:
-    """G4."""
+    """Client identifiers can be ignored (G4)."""
     segment = Segment(Policy(ignore_client_id=True))
     address = segment.lease(1, o61=b"\x07one")
     renewal = request(1, ciaddr=address, o61=b"\x07one")

@@ -71,7 +71,7 @@ def test_blocks_claimed_for_a_burst_are_released_afterwards() -> None:
 
 @pytest.mark.slow
 def test_one_nodes_demand_does_not_empty_the_pool_at_once() -> None:
-    """Rule M9."""
+    """One node's demand does not empty the pool (M9)."""
     config = NodeConfig(Pool(0x0A000000, 16, 4), tentative_timeout_s=2, learning_phase=False, max_new_blocks_per_min=60)
     swarm = VirtualSwarm(1, config)
     swarm.run_for(10)

@@ -68,7 +68,7 @@ def offered(swarm, node, client, within_s=0.25):
 @pytest.mark.slow
 @pytest.mark.parametrize("without", [(), (Safeguard.REGISTRARS,)], ids=["registrars", "none"])
 def test_clients_that_all_move_at_once_keep_their_addresses_among_thirty_nodes(without):
-    """M4."""
+    """A known client keeps its address at every node (M4)."""
     swarm = settled(30, replace(CONFIG, without=frozenset(without)))
     had = {client: lease(swarm, client % 30, client) for client in range(90)}
     before = len(swarm.answers)

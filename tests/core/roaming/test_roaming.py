@@ -74,7 +74,7 @@ def test_client_moved_is_not_logged_for_the_next_holder_of_an_address() -> None:
 
 
 def test_a_renewal_across_a_partition_is_not_longer_than_the_owner_holds_the_address() -> None:
-    """M7."""
+    """A partition gives no address to two clients (M7)."""
     swarm = claimed(3)
     address = lease(swarm, 0)
     swarm.run_for(1)

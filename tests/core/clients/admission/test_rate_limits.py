@@ -44,7 +44,7 @@ def test_i26_naks_are_limited() -> None:
 
 
 def test_i25_unused_offers_are_reclaimed_when_the_pool_is_exhausted() -> None:
-    """B9, RFC 2131 3.1 step 4."""
+    """An offered address is held until the offer expires (B9, RFC 2131 3.1 step 4)."""
     segment = Segment(UNPROBED)
     for client in range(1000, 1300):  # spoofed clients take the whole pool
         segment.send(discover(client), wait_s=0)

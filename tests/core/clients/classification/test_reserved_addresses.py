@@ -187,7 +187,7 @@ def test_d10_two_active_macs_of_one_reservation_keep_separate_addresses() -> Non
 
 
 def test_a_reload_frees_the_address_of_a_removed_reservation() -> None:
-    """W2."""
+    """Reservations apply without a restart (W2)."""
     segment = reserved()
     segment.feed(e.Reconfigure(NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)))
     assert segment.ask(discover(2, o50=RESERVED)).address == RESERVED

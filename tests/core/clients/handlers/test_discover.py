@@ -72,7 +72,7 @@ def test_b6_the_least_recently_used_address_is_reused_first() -> None:
 
 
 def test_b7_addresses_ending_in_0_or_255_are_not_offered_in_a_large_pool() -> None:
-    """Q21."""
+    """Windows cannot use such addresses (Q21)."""
     segment = Segment(UNPROBED, pool=Pool(address("10.0.0.0"), 22, 128))
     for client in range(1, 600):
         segment.send(discover(client), wait_s=0)

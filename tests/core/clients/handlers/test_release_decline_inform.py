@@ -105,7 +105,7 @@ def test_f4_probation_ends_after_minutes() -> None:
 
 
 def test_f4_i24_one_client_can_decline_at_most_three_addresses() -> None:
-    """Q15."""
+    """Apple's clients may decline one address after the other (Q15)."""
     segment = Segment(Policy(conflicts=Conflicts(max_declined_share=1)))
     tried = []
     for _ in range(12):

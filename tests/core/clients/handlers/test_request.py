@@ -15,7 +15,7 @@ OTHER = address("192.0.2.7")
 
 
 def test_d1_selecting_commits_the_lease_before_the_ack() -> None:
-    """RFC 2131 3.1 step 4, RFC 2131 2.1, H1."""
+    """A lease is on disk before the ACK (RFC 2131 3.1 step 4, RFC 2131 2.1, H1)."""
     segment = Segment()
     offer = segment.ask(discover())
     segment.effects.clear()
@@ -72,7 +72,7 @@ def test_d5_init_reboot_on_the_wrong_network_gets_a_nak(wanted: str) -> None:
 
 
 def test_d5_a_non_authoritative_server_ignores_the_wrong_network() -> None:
-    """F9 [notAuthoritative]"""
+    """Authoritative mode is configurable (F9 [notAuthoritative])."""
     segment = Segment(Policy(authoritative=False))
     assert segment.send(request(o50=address("192.168.7.9"))) == []
 
@@ -153,7 +153,7 @@ def test_d8_renewing_another_clients_address_gets_a_nak() -> None:
 
 
 def test_d8_a_non_authoritative_server_ignores_renewal_of_an_unknown_lease() -> None:
-    """RFC 2131 4.3.2, F9."""
+    """Authoritative mode is configurable (RFC 2131 4.3.2, F9)."""
     segment = Segment(Policy(authoritative=False))
     wanted = POOL.first_address(POOL.index_of(segment.ask(discover(9)).address)) + 9
     assert segment.send(request(1, ciaddr=wanted), source=wanted, to=SERVER) == []
@@ -169,7 +169,7 @@ def test_d11_a_request_without_an_address_confirms_only_a_known_client() -> None
 
 
 def test_d13_a_selecting_request_with_ciaddr_is_accepted() -> None:
-    """RFC 2131 4.3.2 requires ciaddr to be zero (A13)."""
+    """Ciaddr is ignored in states that forbid it (RFC 2131 4.3.2 requires ciaddr to be zero, A13)."""
     segment = Segment()
     offered = segment.ask(discover()).address
     ack = segment.ask(request(ciaddr=offered, o54=SERVER))

@@ -39,7 +39,7 @@ def offered(segment: Segment, **fields: object) -> object:
 
 
 def test_b11_giaddr_selects_the_subnet_and_its_options() -> None:
-    """RFC 2131 4.3.1 (B4)."""
+    """Otherwise a new address is allocated from the client's subnet (RFC 2131 4.3.1, B4)."""
     segment = subnets()
     message = offered(segment, giaddr=address("10.0.4.1"), o55=bytes((1, 3, 15, 28)))
     assert address("10.0.4.100") <= message.yiaddr <= address("10.0.4.199")  # type: ignore[attr-defined]
