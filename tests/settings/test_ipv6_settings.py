@@ -14,7 +14,9 @@ from ddhcp.core.ipv6.prefix import address_text
 from ddhcp.daemon import config_check
 from ddhcp.daemon.core_config import node_config, pool_network
 from ddhcp.daemon.links.families import is_ipv6_only
+from ddhcp.settings import Setting, dhcp
 from ddhcp.settings.render import effective
+from ddhcp.settings.value_types import toml
 from support.ipv6_settings import DUAL_STACK, HOST, LAN, OTHER, POOLS, SUBNET, policy_of, settings_of
 
 
@@ -54,6 +56,29 @@ def test_each_family_gets_its_part() -> None:
     assert (len(routers.ranges), len(routers.ranges6)) == (1, 1)
     assert (host.address, host.address6) == (0x0A000007, int(IPv6Address("2001:db8:1::7")))
     assert str(host.prefix6) == "2001:db8:1000:100::/56"
+
+
+SUBNET_KEYS = (*dhcp.SUBNET.settings, *dhcp.SUBNET.profile)
+VALUES = {
+    **dhcp.SUBNET.example, "reservations-only": True, "only": "known", "interface": "eth1", "interface-id": "01:02",
+    "options": {"domain-search": "example.org"}, "options6": {"sol-max-rt": 3600},
+    "prefix-pools": [{"prefix": "2001:db8:1000::/40", "length": 56}],
+}  # fmt: skip
+VALUES6 = {**VALUES, "ranges": ["2001:db8:1::10-2001:db8:1::20"], "relays": ["2001:db8:1::1"]}
+
+
+@pytest.mark.parametrize("family", [4, 6])
+@pytest.mark.parametrize("setting", [x for x in SUBNET_KEYS if x is not dhcp.SUBNET_NETWORK], ids=lambda x: x.key)
+def test_a_subnet_uses_each_key_or_refuses_it(setting: Setting[object], family: int) -> None:
+    subnet, values = (SUBNET, VALUES6) if family == 6 else ('[[subnet]]\nnetwork = "10.0.5.0/24"\n', VALUES)
+    value = values.get(setting.name, setting.example)
+    assert value is not None, "give the setting an example"
+    text = f"{subnet}{setting.name} = {toml(value)}\n"
+    if setting.family in (None, family):
+        assert policy_of(text) != policy_of(subnet), "read it in settings/policy.py, or declare its family"
+    else:
+        with pytest.raises(SettingsError, match=f"has no meaning in an IPv{family} subnet"):
+            policy_of(text)
 
 
 def test_printed_settings_read_back_the_same() -> None:

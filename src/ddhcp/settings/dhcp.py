@@ -73,47 +73,48 @@ FORCED: Setting[tuple[int, ...]] = Setting(
 NEXT_SERVER: Setting[IPv4Address | None] = Setting(
     "next-server", ADDRESS, None, "Address of the network boot server (siaddr)",
     "with a boot file, the address in option 66; with boot-file and no other server named, this server",
-    example="10.0.0.2", reloadable=True,
+    example="10.0.0.2", reloadable=True, family=4,
 )  # fmt: skip
 BOOT_FILE: Setting[str | None] = Setting(
     "boot-file", Text("a file name", empty=True), None, "Boot file name for network boot", "none",
-    example="pxelinux.0", reloadable=True,
+    example="pxelinux.0", reloadable=True, family=4,
 )  # fmt: skip
 SERVER_NAME: Setting[str | None] = Setting(
     "server-name", Text("a host name", empty=True), None, "Host name of the boot server (sname)", "none",
-    example="boot.example", reloadable=True,
+    example="boot.example", reloadable=True, family=4,
 )  # fmt: skip
 BROADCAST: Setting[str | None] = Setting(
     "broadcast", Choice(*(each.value for each in policy.Broadcast)), None,
     "Whether to broadcast replies to clients without an address; \"as-asked\" follows their broadcast flag",
     '"as-asked"',
-    example="as-asked", reloadable=True,
+    example="as-asked", reloadable=True, family=4,
 )  # fmt: skip
 V6ONLY_WAIT: Setting[int | None] = Setting(
     "v6only-wait", Seconds(0, 0xFFFFFFFF), None,
     "How long IPv6-only capable clients should disable DHCPv4 (option 108, RFC 8925)", "not sent", example="30m",
-    reloadable=True,
+    reloadable=True, family=4,
 )  # fmt: skip
 PREFERRED_LIFETIME: Setting[int | None] = Setting(
     "preferred-lifetime", LeaseTime(), None, "How long a DHCPv6 client uses an address or prefix for new connections",
-    "the lease time", example="8h", reloadable=True,
+    "the lease time", example="8h", reloadable=True, family=6,
 )  # fmt: skip
 BOOT_URL: Setting[str | None] = Setting(
     "boot-url", Text("a URL", empty=True), None, "Boot file URL for DHCPv6 (option 59)", "none",
-    example="tftp://[2001:db8:1::2]/boot.efi", reloadable=True,
+    example="tftp://[2001:db8:1::2]/boot.efi", reloadable=True, family=6,
 )  # fmt: skip
 FORCED6: Setting[tuple[int, ...]] = Setting(
     "force-options6", ListOf(OPTION_NAME6, MAX_LIST), (),
     "DHCPv6 options sent even if the client does not request them", example=["domain-search"], reloadable=True,
+    family=6,
 )  # fmt: skip
-IPV4_PROFILE: tuple[Setting[object], ...] = (NEXT_SERVER, BOOT_FILE, SERVER_NAME, BROADCAST, V6ONLY_WAIT)
-IPV6_PROFILE: tuple[Setting[object], ...] = (PREFERRED_LIFETIME, BOOT_URL, FORCED6)
 PROFILE: tuple[Setting[object], ...] = (
-    LEASE_TIME, MIN_LEASE_TIME, MAX_LEASE_TIME, RENEWAL_TIME, REBINDING_TIME, FORCED, *IPV4_PROFILE, *IPV6_PROFILE,
+    LEASE_TIME, MIN_LEASE_TIME, MAX_LEASE_TIME, RENEWAL_TIME, REBINDING_TIME, FORCED,
+    NEXT_SERVER, BOOT_FILE, SERVER_NAME, BROADCAST, V6ONLY_WAIT, PREFERRED_LIFETIME, BOOT_URL, FORCED6,
 )  # fmt: skip
 OWN_OPTIONS6: Setting[Mapping[int, bytes]] = Setting(
-    "options6", OPTIONS6, {}, "DHCPv6 options that extend or override the global ones", "none", reloadable=True
-)
+    "options6", OPTIONS6, {}, "DHCPv6 options that extend or override the global ones", "none", reloadable=True,
+    family=6,
+)  # fmt: skip
 OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {}, "DHCP options that extend or override the global ones", "none",
     example={"dns-servers": ["10.0.0.3"]}, reloadable=True,
@@ -291,7 +292,7 @@ HOST_ADDRESS: Setting[IPv4Address | None] = Setting(
 )  # fmt: skip
 HOST_ADDRESS6: Setting[IPv6Address | None] = Setting("address6", ADDRESS6, None, "The IPv6 part of `address`")
 HOST_PREFIX: Setting[IPv6Network | None] = Setting(
-    "prefix", NETWORK6, None, "Reserved IPv6 prefix to delegate, in a prefix pool or outside", "none"
+    "prefix", NETWORK6, None, "Reserved IPv6 prefix to delegate, in a prefix pool or outside", "none", family=6
 )
 HOST_HOSTNAME: Setting[str | None] = Setting(
     "hostname", Text("a host name"), None, "Host name assigned to the client", "none"
@@ -380,7 +381,7 @@ SUBNET_RANGES: Setting[_Ranges] = Setting(
     "ranges", _RANGES, (), "Dynamic address ranges of the subnet", "all addresses"
 )
 PREFIX_POOLS: Setting[tuple[PrefixPool, ...]] = Setting(
-    "prefix-pools", ListOf(PREFIX_POOL, MAX_LIST), (), "Prefixes to delegate to routers in this IPv6 subnet"
+    "prefix-pools", ListOf(PREFIX_POOL, MAX_LIST), (), "Prefixes to delegate to routers in this IPv6 subnet", family=6
 )
 SUBNET_RESERVATIONS_ONLY = Setting(
     "reservations-only",
@@ -389,14 +390,16 @@ SUBNET_RESERVATIONS_ONLY = Setting(
     "Serve only reserved addresses and the ranges of client classes; the subnet's own ranges are kept but unused",
 )
 SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
-    "routers", ListOf(ROUTER, MAX_ROUTERS), (), "Default routers of an IPv4 subnet; these addresses are never leased"
-)
+    "routers", ListOf(ROUTER, MAX_ROUTERS), (), "Default routers of an IPv4 subnet; these addresses are never leased",
+    family=4,
+)  # fmt: skip
 SUBNET_RELAYS: Setting[_Networks] = Setting(
     "relays", _SOURCES, (), "Relay agents (giaddr or link-address) that select this subnet"
 )
 SUBNET_INTERFACE_ID: Setting[_Names] = Setting(
-    "interface-id", OneOrMore(OCTETS, MAX_PORTS), (), "Relay agents' Interface-Ids that select this IPv6 subnet"
-)
+    "interface-id", OneOrMore(OCTETS, MAX_PORTS), (), "Relay agents' Interface-Ids that select this IPv6 subnet",
+    family=6,
+)  # fmt: skip
 SUBNET_ONLY: Setting[tuple[str, ...]] = Setting(
     "only",
     _CLASSES,

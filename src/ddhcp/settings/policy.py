@@ -36,7 +36,6 @@ _Result = tuple[core.Policy | None, list[Problem]]  # a policy, or the problems 
 _MAX_HINTS = 50  # each costs a comparison with every class
 _EMPTY_PROFILE = core.Profile()  # shared by most reservations, since a profile would be their largest part
 _PROFILE_KEYS = frozenset(each.name for each in (*dhcp.RESERVATION.profile, dhcp.OWN_OPTIONS, dhcp.OWN_OPTIONS6))
-_IPV6_ONLY = (dhcp.PREFIX_POOLS, dhcp.SUBNET_INTERFACE_ID, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE)
 # What to do about an IPv4 setting in an IPv6 subnet, where moving it to an IPv4 subnet is not the remedy.
 _IN_IPV6: dict[Setting[object], str] = {
     dhcp.SUBNET_ROUTERS: "remove it: clients learn their routers from router advertisements",
@@ -218,9 +217,8 @@ def _of_other_family(subnet: Entry) -> Iterator[Problem]:
     """Find the keys, ranges and relays of a subnet that only the other address family has."""
     is_ipv6 = _is_ipv6(subnet)
     own, other = ("IPv6", "IPv4") if is_ipv6 else ("IPv4", "IPv6")
-    foreign_settings = (dhcp.SUBNET_ROUTERS, *dhcp.IPV4_PROFILE) if is_ipv6 else _IPV6_ONLY
     elsewhere = f"move it to an {other} [[subnet]]"
-    for setting in foreign_settings:
+    for setting in dhcp.SUBNET.of_family(4 if is_ipv6 else 6):
         if subnet.has(setting):
             reason = f"has no meaning in an {own} subnet; {_IN_IPV6.get(setting, elsewhere)}"
             yield Problem(reason, (*subnet.place, setting.name))

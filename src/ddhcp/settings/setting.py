@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import compress, repeat
 from operator import attrgetter, contains
-from typing import Generic, TypeVar, cast
+from typing import Generic, Literal, TypeVar, cast
 
 from .value_types import BadValue, ValueType
 
@@ -34,6 +34,7 @@ class Setting(Generic[T_co]):
     flag_help: str = ""
     reloadable: bool = False  # a change needs no restart
     merges: bool = False  # a flag extends the file's table instead of replacing it
+    family: Literal[4, 6] | None = None  # of a key of subnets, classes or reservations that only one IP version has
     name: str = field(init=False, repr=False)  # the TOML key within its table
 
     def __post_init__(self) -> None:
@@ -87,6 +88,10 @@ class Entries:
     reloadable: bool = False
     example: Mapping[str, object] = field(default_factory=dict)
     required: tuple[str, ...] = ()
+
+    def of_family(self, family: int) -> tuple[Setting[object], ...]:
+        """Return the keys of this table that only one IP version has."""
+        return tuple(each for each in (*self.settings, *self.profile) if each.family == family)
 
 
 class Settings:

@@ -30,7 +30,7 @@ _MIXED_LIST_KEYS: Final = frozenset((
 _RESERVATION: Final = f"{dhcp.RESERVATION.name} "
 _TABLES: Final = (_RESERVATION, f"{dhcp.CLASS.name} ")
 # Fields of a class or reservation that concern only DHCPv6.
-_IPV6_FIELDS: Final = frozenset(each.name for each in (dhcp.HOST_PREFIX, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE))
+_IPV6_FIELDS: Final = frozenset(each.name for table in (dhcp.RESERVATION, dhcp.CLASS) for each in table.of_family(6))
 # Fields that may list both IPv4 and IPv6 items.
 _MIXED_LIST_FIELDS: Final = (dhcp.HOST_ADDRESS.name, dhcp.CLASS_RANGES.name, dhcp.IN_SUBNETS.name)
 # Fields that change what a matching client gets.

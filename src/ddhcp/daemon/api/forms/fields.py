@@ -69,8 +69,7 @@ _TABLE_GROUPS: Final = {
 # The IP versions of the subnets that need a field; the default is both. In an IPv6 subnet, ``options`` and
 # ``force-options`` already mean DHCPv6, so no subnet needs ``options6`` or ``force-options6``.
 _SUBNET_FAMILIES: Final = {
-    **dict.fromkeys((each.name for each in (*dhcp.IPV4_PROFILE, dhcp.SUBNET_ROUTERS)), (4,)),
-    **dict.fromkeys((each.name for each in (*dhcp.IPV6_PROFILE, dhcp.PREFIX_POOLS, dhcp.SUBNET_INTERFACE_ID)), (6,)),
+    **{each.name: (family,) for family in (4, 6) for each in dhcp.SUBNET.of_family(family)},
     **dict.fromkeys((dhcp.OWN_OPTIONS6.name, dhcp.FORCED6.name), ()),
 }
 _EXAMPLES: Final = {dhcp.PREFIX_POOLS.name: {"prefix": "2001:db8:1000::/40", "length": 56}}
