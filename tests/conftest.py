@@ -19,7 +19,7 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 
-pytest_plugins = ["support.prerequisites", "support.write_guard"]
+pytest_plugins = ["support.prerequisites", "support.seeds", "support.write_guard"]
 
 BUILD = Path(__file__).resolve().parents[1] / "build"
 PROGRAMS = BUILD / "programs" / "bin"  # filled by tools/unpack
@@ -45,12 +45,14 @@ WITHOUT_NAMESPACES = {
 SLOW_MODULE = re.compile(r"^pytestmark = .*pytest\.mark\.slow", re.MULTILINE)
 
 gc.set_threshold(20_000, 10, 10)  # with the default, collections take almost a tenth of the time
-hypothesis.settings.register_profile("busy-machine", deadline=None)  # timing is not under test
-hypothesis.settings.register_profile("quick", deadline=None, max_examples=25)  # `make test` outside CI
+hypothesis.settings.register_profile(  # timing is not under test, and support.seeds decides the examples
+    "busy-machine", deadline=None, derandomize=False, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("busy-machine")
+hypothesis.settings.register_profile("quick", hypothesis.settings.default, max_examples=25)  # `make test` outside CI
 hypothesis.settings.register_profile(  # for tools/mutate.py, which needs no shrunk example
     "mutation", deadline=None, derandomize=True, max_examples=20, phases=("explicit", "generate")
 )
-hypothesis.settings.load_profile("busy-machine")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

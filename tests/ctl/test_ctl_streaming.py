@@ -19,7 +19,7 @@ ANSWERS = st.dictionaries(
 
 
 @given(ANSWERS)
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 def test_streamed_json_equals_json_dumps(capsys: pytest.CaptureFixture[str], answer: dict[str, object]) -> None:
     print_json(answer)
     assert capsys.readouterr().out == json.dumps(answer, indent=2) + "\n"

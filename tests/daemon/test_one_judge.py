@@ -115,7 +115,7 @@ class Server:
 
 
 @pytest.mark.slow
-@settings(derandomize=True, max_examples=30, deadline=None)
+@settings(max_examples=30, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from(["reload", "edit", "hear_partner"]), FILES), min_size=3, max_size=6))
 @example([("edit", RELAYED), ("reload", IN_RELAYED), ("edit", HOME), ("hear_partner", HOME), ("hear_partner", "")])
 def test_what_is_accepted_takes_effect_and_survives_a_restart(steps):
@@ -129,7 +129,7 @@ def test_what_is_accepted_takes_effect_and_survives_a_restart(steps):
             assert server.manager.effective.config.policy == running
 
 
-@settings(derandomize=True, max_examples=40, deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(FILES, FILES)
 def test_a_file_that_is_valid_alone_starts_whole_as_in_every_release(own, shared):
     with tempfile.TemporaryDirectory() as directory:

@@ -29,7 +29,7 @@ def solicit(*, ias: list[Ia] | None = None, relays: int = 0) -> bytes:
 
 
 @pytest.mark.slow
-@settings(derandomize=True, deadline=None, max_examples=60)
+@settings(deadline=None, max_examples=60)
 @given(MESSAGES)
 def test_a_message_is_encoded_as_by_scapy_and_decoded_again(message: Message) -> None:
     data = scapy_bytes(message)

@@ -91,7 +91,7 @@ def test_a_mistake_is_explained(name: int | str, value: object, message: str) ->
 
 @pytest.mark.first_case_quick
 @pytest.mark.parametrize("code", {info.kind: code for code, info in OPTIONS.items()}.values())
-@settings(derandomize=True, deadline=None, max_examples=40)
+@settings(deadline=None, max_examples=40)
 @given(st.binary(min_size=1, max_size=40) | st.lists(st.sampled_from(b"\0\1\3a,"), min_size=1).map(bytes))
 def test_any_value_is_shown_as_text_that_restores_it(code: int, value: bytes) -> None:
     assert format_option(code, value).isprintable()

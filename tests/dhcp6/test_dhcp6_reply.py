@@ -41,7 +41,7 @@ def test_an_anonymous_information_request_gets_no_client_id() -> None:
 
 
 @pytest.mark.slow
-@settings(derandomize=True, deadline=None, max_examples=50)
+@settings(deadline=None, max_examples=50)
 @given(RELAYS, IAS)
 def test_every_relay_is_mirrored(relays: list[Relay], ias: list[Ia]) -> None:
     reply = Message.decode(build_reply(request(*relays), c.ADVERTISE, SERVER, ias, {7: b"\xff"}))

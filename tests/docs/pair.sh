@@ -21,14 +21,21 @@ outside() { nsenter --target="$SWITCH" --net --mount "$@"; }
 second() { nsenter --target="$SECOND" --net --mount --uts "$@"; }
 ssh() { shift && second "$@"; }
 
+# Prints another MAC address, which follows from the tests' seed. The count is a file, because callers are subshells.
+MACS=$(mktemp -p /run)
+new_mac() {
+    echo "${DDHCP_SEED:-1}" >>"$MACS"
+    md5sum <"$MACS" | sed -E 's/(..)(..)(..)(..)(..).*/06:\1:\2:\3:\4:\5/'
+}
+
 add_network() {
     outside ip link add "$1" type bridge
     outside ip address add "$2.1/$3" dev "$1"
     outside ip link add "pc-$1" type veth peer name "0-$1"
     # Or the client's port would answer ARP for the router, with a MAC address that the next client replaces.
     outside ip link set "pc-$1" arp off
-    ip link add "$1" type veth peer name "1-$1" netns "$SWITCH"
-    second ip link add "$1" type veth peer name "2-$1" netns "$SWITCH"
+    ip link add "$1" address "$(new_mac)" type veth peer name "1-$1" netns "$SWITCH"
+    second ip link add "$1" address "$(new_mac)" type veth peer name "2-$1" netns "$SWITCH"
     for port in 0 1 2; do outside ip link set "$port-$1" master "$1" up; done
     outside ip link set "$1" up
     ip address add "$2.2/$3" dev "$1"
@@ -46,7 +53,7 @@ field() { python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])
 lease() {
     local port=pc-$1
     shift
-    outside ip link set "$port" address "${MAC:-$(printf '02:00:00:%02x:%02x:%02x' $((RANDOM % 256)) $((RANDOM % 256)) $((RANDOM % 256)))}" up
+    outside ip link set "$port" address "${MAC:-$(new_mac)}" up
     outside udhcpc -i "$port" -f -q -n -t 30 -T 1 -s /run/show "$@"
 }
 

@@ -119,7 +119,7 @@ KEA = listed(
 
 
 @pytest.mark.slow
-@settings(max_examples=100, derandomize=True)
+@settings(max_examples=100)
 @given(DNSMASQ | DHCPD | KEA)
 def test_any_settings_make_a_valid_file(tmp_path_factory: pytest.TempPathFactory, text: str) -> None:
     try:

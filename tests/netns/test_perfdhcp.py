@@ -24,6 +24,7 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 SERVER, RELAY = "192.0.2.1", "192.0.2.2"
 SUBNET = "10.77.128.0/17"
 CLIENTS = 150
+REPEATS = 2  # of the first clients; perfdhcp adds more when it has fallen behind its rate
 RATE_PER_S = 50
 LOST_AFTER_S = 20  # perfdhcp's drop time; allows for a busy machine
 LINGER_S = 4  # for the answers to the last requests
@@ -56,10 +57,10 @@ def statistics(directory: Path) -> dict[str, int]:
     return {name: value for name, value in found.items() if isinstance(value, int)}
 
 
-def perfdhcp(clients: int) -> tuple[int, list[dict[str, int]]]:
+def perfdhcp(clients: int, exchanges: int) -> tuple[int, list[dict[str, int]]]:
     """Run perfdhcp; return its exit status and the DISCOVER-OFFER and REQUEST-ACK statistics."""
     program = shutil.which("perfdhcp") or "/usr/sbin/perfdhcp"
-    command = [program, "-4", "-l", RELAY, "-r", str(RATE_PER_S), "-R", str(clients), "-n", str(clients), "-u"]
+    command = [program, "-4", "-l", RELAY, "-r", str(RATE_PER_S), "-R", str(clients), "-n", str(exchanges), "-u"]
     command += ["-d", str(LOST_AFTER_S), "-W", str(LINGER_S * 1_000_000), "-g", "single", SERVER]
     finished = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S * 3, check=False)
     _, *parts = finished.stdout.split("***Statistics for: ")
@@ -72,14 +73,15 @@ def test_every_relayed_client_gets_a_unique_address(behind_a_router: None, tmp_p
     file.write_text(f'[[subnet]]\nnetwork = "{SUBNET}"\nrelays = ["{RELAY}"]\n')
     with daemon(tmp_path, "-L", "-s", str(CLIENTS * 2), "-F", str(file)):
         wait_until(lambda: "ddhcp.leases.free" in statistics(tmp_path), PATIENCE_S, "the daemon")
-        perfdhcp(1)  # the first client behind a relay waits for blocks of its subnet to be claimed
-        status, figures = perfdhcp(CLIENTS)
+        _, (warm_up, _) = perfdhcp(1, 1)  # the first client behind a relay waits for its subnet's blocks to be claimed
+        status, figures = perfdhcp(CLIENTS, CLIENTS + REPEATS)
         found = statistics(tmp_path)
     assert len(figures) == 2
     for exchange in figures:
-        assert exchange["sent packets"] == exchange["received packets"] == CLIENTS
-        assert exchange["drops"] == exchange["non unique addresses"] == 0
-        assert exchange["orphans"] <= 1, "the warm-up client's late ACK"
+        assert exchange["sent packets"] == exchange["received packets"] >= CLIENTS + REPEATS
+        assert exchange["received packets"] - exchange["non unique addresses"] == CLIENTS
+        assert exchange["drops"] == 0
+        assert exchange["orphans"] <= warm_up["sent packets"], "the warm-up client's late answers"
     assert status == 0
-    assert found["dhcp.send_ack"] == CLIENTS + 1
+    assert 0 <= found["dhcp.send_ack"] - figures[1]["received packets"] <= warm_up["sent packets"]
     assert not [name for name in found if name.startswith("dhcp.drop.") and found[name]]

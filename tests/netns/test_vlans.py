@@ -17,6 +17,7 @@ from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.nodes import enter_realm
 from ddhcp.testbed.programs import REAL_PROGRAMS, UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.seeds import new_mac
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
@@ -43,7 +44,8 @@ def inside(mesh: Mesh, realm: int, script: str) -> None:
 
 def plug(mesh: Mesh, machine: int, vlan: int) -> None:
     port, network = f"port{machine}-{vlan}", NETWORKS[vlan]
-    script = f"ip link add {port} type veth peer name vlan{vlan} netns {layout.node_namespace(machine)}\n"
+    far_end = f"name vlan{vlan} address {new_mac()} netns {layout.node_namespace(machine)}"
+    script = f"ip link add {port} type veth peer {far_end}\n"
     subprocess.run(["sh", "-ec", f"{script}ip link set {port} master {layout.realm_bridge(vlan)} up"], check=True)
     own = f"{network[machine + 1]}/{network.prefixlen}"
     inside(mesh, machine, f"ip address add {own} dev vlan{vlan}; ip link set vlan{vlan} up")

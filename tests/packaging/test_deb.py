@@ -25,6 +25,7 @@ from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import Switch
 from support.machine import Machine, NoInit, run
+from support.seeds import new_mac
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
@@ -125,7 +126,7 @@ def links(isolated: None) -> Iterator[None]:
     """The interfaces that the configuration names, and a namespace for clients with the other end of one."""
     run("ip", "netns", "add", "client")
     run("ip", "link", "add", "client0", "type", "veth", "peer", "name", "clt0", "netns", "client")
-    run("ip", "link", "add", "server0", "type", "veth", "peer", "name", "far0")
+    run("ip", "link", "add", "server0", "address", new_mac(), "type", "veth", "peer", "name", "far0")
     run("ip", "address", "add", "10.0.0.1/20", "dev", "client0")
     for name in ("client0", "server0", "far0"):
         run("ip", "link", "set", name, "up")

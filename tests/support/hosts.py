@@ -15,6 +15,7 @@ from typing import Any
 
 from ddhcp.system.syscalls import pidfd_open
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
+from support import seeds
 from support.machine import run
 
 TIMEOUT_S = 120
@@ -55,7 +56,7 @@ class Host:
 
     def command(self, script: str) -> list[str]:
         """Wrap a shell script so that it runs on the host."""
-        variables = [f"{name}={value}" for name, value in self.environment.items()]
+        variables = [f"{name}={value}" for name, value in (seeds.variables(self.name) | self.environment).items()]
         enter = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--uts", "--pid"]
         return [*enter, "env", "-i", *variables, "bash", "-ec", script]
 
@@ -113,7 +114,8 @@ class Switch:
         """Connect a new interface of the host to this switch."""
         self._ports += 1
         port = f"{self._name}p{self._ports}"
-        run("ip", "link", "add", port, "type", "veth", "peer", "name", name, "netns", str(host.pid))
+        far_end = ("name", name, "address", seeds.new_mac(), "netns", str(host.pid))
+        run("ip", "link", "add", port, "type", "veth", "peer", *far_end)
         # Chromium fails its waiting requests when an address of its namespace goes, as a port's would with the host.
         run("ip", "link", "set", port, "addrgenmode", "none")
         run("ip", "link", "set", port, "master", self._name, "up")

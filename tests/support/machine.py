@@ -221,6 +221,7 @@ def main(directory: str, programs: str, script: str) -> int:
     try:
         command = machine.command("bash", "-c", script)
         environment = {"PATH": PATH, "HOME": "/root", "ROOT": str(ROOT), "COLUMNS": "80"}
+        environment["DDHCP_SEED"] = os.environ.get("DDHCP_SEED", "")
         return subprocess.run(command, stdin=subprocess.DEVNULL, env=environment, check=False).returncode
     finally:
         machine.close()

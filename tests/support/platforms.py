@@ -17,6 +17,7 @@ from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
 from support.openwrt import RECIPE
+from support.seeds import new_mac
 
 # The modules that OpenWrt splits off python3-light, by package (lang/python/python3/files in its packages feed).
 SPLIT = {
@@ -47,7 +48,7 @@ def links(isolated: None) -> Iterator[None]:
     """The daemon's two interfaces and a further LAN, each a veth pair."""
     pairs = {"client0": "clt0", "server0": "far0", "lan0": "clt1"}
     for ours, theirs in pairs.items():
-        run("ip", "link", "add", ours, "type", "veth", "peer", "name", theirs)
+        run("ip", "link", "add", ours, "address", new_mac(), "type", "veth", "peer", "name", theirs)
         for name in (ours, theirs):
             run("ip", "link", "set", name, "up")
     run("ip", "address", "add", "10.0.0.1/16", "dev", "client0")  # large enough for a writer process

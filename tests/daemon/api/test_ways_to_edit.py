@@ -189,7 +189,7 @@ GLOBALS = [key for key in FORMS["global"] if "." in key and key != "dhcp.ranges"
 
 
 @pytest.mark.slow
-@settings(derandomize=True, max_examples=20, deadline=None, phases=[Phase.generate])
+@settings(max_examples=20, deadline=None, phases=[Phase.generate])
 @given(HOSTS, OPTIONS, TEXTS, st.lists(st.sampled_from(GLOBALS), unique=True, max_size=8))
 def test_what_is_shown_can_be_written_back(network, host, options, text, keys):
     tables = {
@@ -220,7 +220,9 @@ def test_what_is_shown_can_be_written_back(network, host, options, text, keys):
 
 
 @pytest.mark.slow
-@settings(derandomize=True, max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+)
 @given(host=HOSTS)
 @example(host={"mac": MAC, "options": {"root-path": "text: /srv "}})
 def test_a_reservation_that_kea_s_api_shows_can_be_written_back(kea, host):  # noqa: F811

@@ -130,7 +130,9 @@ def test_a_json_request_ends_with_the_half_close(server: Server) -> None:
         assert server.read(client) == b"error: no JSON\n"
 
 
-@settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+)
 @given(st.binary(max_size=300).filter(lambda data: data[:1] not in (_LONG, _BUGGY)))
 def test_garbage_gets_at_most_one_line(server: Server, garbage: bytes) -> None:
     with server.connect() as client:

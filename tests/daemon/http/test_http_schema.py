@@ -128,7 +128,7 @@ schema = schemathesis.openapi.from_dict(description()).exclude(path="/events/str
 
 
 @schema.parametrize()
-@settings(max_examples=25, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
+@settings(max_examples=25, deadline=None, suppress_health_check=list(HealthCheck))
 def test_responses_conform_to_the_openapi_document(case: schemathesis.Case, daemon: Daemon) -> None:
     response = case.call(base_url=daemon.url, headers={"Authorization": f"Bearer {TOKEN}"}, timeout=20)
     case.validate_response(

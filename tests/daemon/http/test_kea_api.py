@@ -232,7 +232,7 @@ HOST = st.dictionaries(st.sampled_from([*NODE, "option-data", "server-hostname"]
 
 
 @pytest.mark.slow
-@settings(max_examples=60, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(st.sampled_from([*READING, *CHANGING]), st.dictionaries(st.sampled_from(KEYS.split()), VALUES), HOST)
 def test_any_arguments_get_a_result(kea, command, arguments, host):
     assert kea.reply(command, arguments | {"reservation": NODE | host})["result"] in (0, 1, 3)
