@@ -20,13 +20,19 @@ PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
 ON_COMPILED := -o pythonpath="build/compiled tests" --ignore tests/core/test_outbox.py
+# Importing schemathesis would cost each worker seconds.
+SLOW_NETNS := -m "slow and netns" -p no:schemathesis
 SOAK_ARGS ?=
 EVALUATION_ARGS ?=
 SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
 BENCH_ARGS ?=
-# The Pythons that packages are compiled for: `own`, or `all`, which adds those of Debian 12 and 13. The packages'
-# tests need all, and a checkout that has once built for all keeps to that.
-NEEDS_ALL := $(filter test-all test-slow test-packages test-newest,$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
+# With 0, as in .ci/run, the tests marked `repetition` are left out, and what only they need is not built.
+export DDHCP_REPETITIONS ?= 1
+for_repetitions = $(if $(filter 0,$(DDHCP_REPETITIONS)),,$1)
+# The Pythons that packages are compiled for: `own`, or `all`, which adds those of Debian 12 and 13. Repetitions of the
+# packages' tests need all, and a checkout that has once built for all keeps to that.
+GOALS_FOR_ALL := test-newest $(call for_repetitions,test-slow test-packages)
+NEEDS_ALL := $(filter $(GOALS_FOR_ALL),$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
 COMPILE_FOR ?= $(if $(NEEDS_ALL),all,own)
 SOURCES := $(shell find src/ddhcp -name '*.py')
 
@@ -38,7 +44,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: bench-setup deb-python evaluation flood fuzz kill-test mutation performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
 .PHONY: test-newest compiled test-all test-slow test-network test-emulated test-packages test-compiled
-.PHONY: test-models test-flood
+.PHONY: test-models test-flood test-programs
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -113,12 +119,17 @@ build/compose.stamp: requirements/compose.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --upgrade --target build/compose -r $<
 	@touch $@
 
-# Kea 3.0 with its shell, clients of its API, Ansible, and the API server of Kubernetes.
+# No stable Debian has Kea 3.0, so only a repetition uses it.
+build/kea3.stamp: tools/debian-root
+	@tools/debian-root forky $$(dpkg --print-architecture) build/roots/kea3 kea-dhcp4-server
+	@touch $@
+
+# Kea's shell, other clients of its API, Ansible, and the API server of Kubernetes.
 build/automation.stamp: requirements/automation.lock tools/debian-root $(VENV)/dev.stamp
 	@echo "Unpacking the automation tools"
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-compile --upgrade \
 		--target build/automation -r $<
-	@tools/debian-root forky $$(dpkg --print-architecture) build/roots/kea3 kea-dhcp4-server kea-ctrl-agent
+	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea-shell kea-ctrl-agent
 	@command -v micromamba >/dev/null || { echo "kube-apiserver comes from conda-forge; install micromamba" >&2; exit 1; }
 	@micromamba create --quiet --yes --no-deps --root-prefix $(CURDIR)/build/conda --name kubernetes -c conda-forge \
 		kubernetes-server=1.34
@@ -145,31 +156,43 @@ test: venv-dev ## run the quick tests, with real DHCP clients in network namespa
 	@tools/unpack test || echo "Going on with the programs that this machine has."
 	@PYTHONPATH=tests $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
-test-all: test test-slow test-newest ## run all tests: also packages, browser, emulators, other servers (as root)
+test-all: ## run .ci/run with all repetitions and a fresh seed (as root; DDHCP_SEED=N repeats a run)
+	@DDHCP_REPETITIONS=1 DDHCP_SEED=$${DDHCP_SEED:-$$(shuf -i 2-999999999 -n 1)} .ci/run
+
+# Downloads ahead of the slow tests, so that no program is replaced while a test uses it.
+test-programs: build/automation.stamp build/wheels.stamp $(call for_repetitions,build/kea3.stamp build/roots.stamp)
+	@for groups in test "test slow" deb image; do tools/unpack $$groups || exit; done
+	@tools/vm
 
 test-slow: test-network test-emulated test-models test-packages test-compiled test-flood ## run the tests marked slow (as root)
 
 # These need no build, so .ci/run compiles while they wait for their timers.
-test-network: venv-dev build/automation.stamp
+test-network: venv-dev build/automation.stamp $(call for_repetitions,build/kea3.stamp)
 	@tools/unpack test slow
-	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" tests/netns --ignore $(FLOOD_TEST) $(PYTEST_ARGS)
+	@$(PYTEST) -n $(NETNS_JOBS) $(SLOW_NETNS) tests/netns --ignore $(FLOOD_TEST) $(PYTEST_ARGS)
 
 test-emulated: venv-dev ## run the tests that need batman-adv, VLANs, bonds, WireGuard or a power cut, under an emulated kernel
 	@tools/unpack test
 	@$(BIN)/python -m pytest tests/emulated $(PYTEST_ARGS)
 
-# The compiled core plays long simulations in less than half the time. The quick ones run on the sources.
-test-models: compiled
+# The compiled core plays long simulations in less than half the time. The core's quick tests run on both builds.
+test-models: compiled ## run the tests of the core and the simulator with the compiled package, and SPIN
 	@tools/unpack test slow
-	@PYTHONPATH=$(CURDIR)/build/compiled $(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "slow and not interpreted" \
-		$(MODEL_TESTS) $(PYTEST_ARGS)
-	@$(PYTEST) -n $(JOBS) -m "slow and interpreted" $(MODEL_TESTS) $(COMPILED_TESTS) $(PYTEST_ARGS)
+	@status=0; \
+	PYTHONPATH=$(CURDIR)/build/compiled $(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "slow and not interpreted" \
+		$(MODEL_TESTS) $(PYTEST_ARGS) || status=1; \
+	$(PYTEST) -n $(JOBS) -m "slow and interpreted" $(MODEL_TESTS) $(COMPILED_TESTS) $(PYTEST_ARGS) || status=1; \
+	$(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "not interpreted and not slow" tests/core $(PYTEST_ARGS) || status=1; \
+	exit $$status
 
-test-packages: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python build/image.stamp
+test-packages: venv-dev deb pages compiled build/wheels.stamp build/image.stamp \
+		$(call for_repetitions,build/roots.stamp build/newest-python)
 	@tools/unpack test slow
-	@$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(PYTEST_ARGS) \
-		$(addprefix --ignore ,$(MODEL_TESTS) $(COMPILED_TESTS))
-	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" --ignore tests/netns $(PYTEST_ARGS)
+	@status=0; \
+	$(PYTEST) -n $(NETNS_JOBS) $(SLOW_NETNS) --ignore tests/netns $(PYTEST_ARGS) || status=1; \
+	$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(PYTEST_ARGS) \
+		$(addprefix --ignore ,$(MODEL_TESTS) $(COMPILED_TESTS)) || status=1; \
+	exit $$status
 
 test-flood: venv-dev
 	@tools/unpack test
@@ -183,13 +206,9 @@ test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newe
 		tests/daemon/http/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
 		tests/daemon/http/test_http_settings.py::test_bad_certificates_are_explained
 
-test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
+test-compiled: compiled ## run the tests of the codecs and the daemon with the compiled package
 	@tools/unpack test slow
-	@# test-models runs the core's slow tests on this build.
-	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) \
-		-m "not interpreted and not slow" tests/core
-	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) \
-		-m "not interpreted" $(COMPILED_TESTS)
+	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "not interpreted" $(COMPILED_TESTS) $(PYTEST_ARGS)
 
 check: lint types site test sim ## format, lint, strict types, manual, quick tests, a short simulation
 

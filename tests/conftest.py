@@ -19,7 +19,7 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 
-pytest_plugins = ["support.prerequisites", "support.seeds", "support.write_guard"]
+pytest_plugins = ["support.prerequisites", "support.repetitions", "support.seeds", "support.write_guard"]
 
 BUILD = Path(__file__).resolve().parents[1] / "build"
 PROGRAMS = BUILD / "programs" / "bin"  # filled by tools/unpack

@@ -17,6 +17,7 @@ from conversations.v4.player import play
 from conversations.v4.script import Device, Script, Step, draw
 from conversations.v4.servers import LAB_ADDRESSES, REFERENCES, Ddhcp, real_server
 from conversations.v4.site import Site, Subnet
+from support.repetitions import repeated_after
 from support.server_lab import ServerLab
 
 
@@ -28,7 +29,7 @@ def lab(isolated: None) -> Iterator[ServerLab]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds(default=8))
+@pytest.mark.parametrize("seed", repeated_after(1, seeds(default=8)))
 def test_ddhcp_does_what_the_other_servers_agree_on(lab: ServerLab, tmp_path: Path, seed: int) -> None:
     compare(draw(seed), lab, tmp_path, seed)
 

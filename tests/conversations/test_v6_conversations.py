@@ -15,6 +15,7 @@ from conversations.v6.deliberate import DELIBERATE
 from conversations.v6.player import play
 from conversations.v6.script import STEPS, draw
 from conversations.v6.servers import Ddhcp, make_lab, real_kea
+from support.repetitions import repeated_after
 from support.server_lab import ServerLab
 
 
@@ -26,7 +27,7 @@ def lab(isolated: None) -> Iterator[ServerLab]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds(default=4))
+@pytest.mark.parametrize("seed", repeated_after(1, seeds(default=4)))
 def test_ddhcp_does_what_kea_does(lab: ServerLab, tmp_path: Path, seed: int) -> None:
     script = draw(seed)
     with real_kea(lab, tmp_path) as kea:

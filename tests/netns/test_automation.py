@@ -271,6 +271,7 @@ def conversation(lease):
     yield from (("status-get", {}, True), ("subnet4-get", {"id": SUBNET_ID}, True))
 
 
+@pytest.mark.repetition
 def test_answers_are_those_of_kea(site, tmp_path):
     credentials = {"Authorization": "Basic " + base64.b64encode(f"ipam:{site.token}".encode()).decode()}
 

@@ -48,6 +48,7 @@ def built(name: str) -> Path:
     [("armhf", "qemu-arm-static", ""), ("armhf", "qemu-arm-static", BEFORE_3_13), ("s390x", "qemu-s390x-static", "")],
     ids=["armhf", "armhf-ctypes", "s390x"],
 )
+@pytest.mark.repetition
 def test_other_architectures(processor: str, emulator: str, before: str, tmp_path: Path) -> None:
     system = built(f"roots/{processor}")
     python = [emulator, "-L", str(system), str(system / "usr/bin/python3")]
@@ -55,6 +56,7 @@ def test_other_architectures(processor: str, emulator: str, before: str, tmp_pat
 
 
 @pytest.mark.slow
+@pytest.mark.repetition
 def test_the_package_is_compiled_for_debian_13(tmp_path: Path) -> None:
     command = [str(built("pythons/python3.13")), "-s", "-c", START.format(str(built("compiled")))]
     assert run(*command, "--version").endswith("(compiled)\n")
@@ -62,6 +64,7 @@ def test_the_package_is_compiled_for_debian_13(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.repetition
 def test_the_newest_python(tmp_path: Path) -> None:
     lease_an_address([str(built("newest-python")), "-s", "-c", FROM_SOURCE], tmp_path)
 

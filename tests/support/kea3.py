@@ -1,4 +1,4 @@
-"""Kea 3.0 with its command hooks, which `make test-network` unpacks."""
+"""Kea 3.0 with its command hooks, and the shell of Debian 13's Kea, which `make test-network` unpacks."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from pathlib import Path
 from ddhcp.testbed.waiting import wait_until
 
 ROOT = Path(__file__).resolve().parents[2] / "build/roots/kea3"
-SHELL, SHELL_LIBRARY = ROOT / "usr/sbin/kea-shell", ROOT / "usr/lib/python3/dist-packages/kea"
+SHELL = ROOT.with_name("kea-shell") / "usr/sbin/kea-shell"
+SHELL_LIBRARY = ROOT.with_name("kea-shell") / "usr/lib/python3/dist-packages/kea"
 _DIRECTORIES = [f"KEA_{kind}_DIR" for kind in ("PIDFILE", "LOCKFILE", "DHCP_DATA", "LOG_FILE", "CONTROL_SOCKET")]
 _HOOKS = ("lease_cmds", "host_cmds", "subnet_cmds", "stat_cmds")
 
@@ -19,7 +20,7 @@ _HOOKS = ("lease_cmds", "host_cmds", "subnet_cmds", "stat_cmds")
 @contextlib.contextmanager
 def running_kea(home, port, subnets):
     """Run a DHCPv4 server that serves no interface, with its control API at a port of the loopback address."""
-    assert ROOT.exists(), "run `make build/automation.stamp` first"
+    assert ROOT.exists(), "run `make build/kea3.stamp` first"
     libraries = next(ROOT.glob("usr/lib/*-linux-gnu*"))
     config = {
         "control-sockets": [{"socket-type": "http", "socket-address": "127.0.0.1", "socket-port": port}],

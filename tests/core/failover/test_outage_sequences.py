@@ -10,6 +10,7 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.sim.disk import Disk
 from support.failover_steps import health, release
+from support.repetitions import repeated_after
 from support.virtual_lan import VirtualLan
 
 POOL = Pool(0x0A000080, 26, 16)
@@ -44,7 +45,7 @@ def end(lan, outage, server, snapshot):
     lan.run_for(lan.nodes[0].config.heartbeat_s + 30)
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", repeated_after(2, range(6)))
 @pytest.mark.slow
 def test_clients_keep_their_leases_and_every_address_returns_to_the_pool(seed):
     rng = random.Random(seed)

@@ -11,6 +11,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.state.blocks import BlockEvent
+from support.repetitions import repeated_after
 from support.roaming_helpers import lease
 from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
@@ -18,7 +19,7 @@ from support.virtual_swarm import VirtualSwarm
 MAX_PACKETS = 20_000  # per server and run; a loop sends that many within a minute
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", repeated_after(3, range(8)))
 @pytest.mark.parametrize("peer_down_after_s", [None, NEVER], ids=["timer", "never"])
 @pytest.mark.slow
 def test_replicas_converge_after_random_link_failures_and_restarts(seed, peer_down_after_s):

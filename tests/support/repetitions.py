@@ -1,0 +1,45 @@
+"""A pytest plugin that leaves out the tests marked ``repetition`` if DDHCP_REPETITIONS is 0, as in CI."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Iterable
+from functools import cache
+
+import pytest
+
+from support import releases
+
+_MODEL_TESTS = releases.ROOT / "tests/model"
+
+
+def repeated_after(count: int, cases: Iterable[object]) -> list[object]:
+    """Return the cases of a parametrized test, with all but the first ``count`` marked as repetitions."""
+    listed = list(cases)
+    return [*listed[:count], *(pytest.param(case, marks=pytest.mark.repetition) for case in listed[count:])]
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """SPIN has verified the models of the latest release, and its search is exhaustive."""
+    if item.path.parent == _MODEL_TESTS:
+        model = item.path.stem.removeprefix("test_").removesuffix("_model")
+        inputs = (f"model/{model}.pml", "model/check", f"tests/model/{item.path.name}", "tests/support/models.py")
+        if all(map(_is_as_released, inputs)):
+            item.add_marker("repetition")
+
+
+@cache
+def _is_as_released(path: str) -> bool:
+    command = ["git", "show", f"{releases.COMMITS[releases.LATEST]}:{path}"]
+    try:
+        released = subprocess.run(command, cwd=releases.ROOT, capture_output=True, check=True).stdout
+    except (OSError, subprocess.CalledProcessError):  # a new file, or no history
+        return False
+    return released == (releases.ROOT / path).read_bytes()
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if os.environ.get("DDHCP_REPETITIONS") == "0":
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("repetition")])
+        items[:] = [item for item in items if not item.get_closest_marker("repetition")]
