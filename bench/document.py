@@ -34,7 +34,7 @@ from bench.statistics import Spread, ratios, spread
 PAGES = (ROOT / "docs/explanation/performance.md", ROOT / "bench/RESULTS.md", ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
-TIE = "a tie"
+UNDECIDED = "rounds disagree"
 SLOWER = "slower"
 NOT_MEASURED = "not measured"
 _WIDTH = 120
@@ -111,10 +111,15 @@ def _range(found: Spread | None) -> str:
 
 
 def verdict(found: Spread | None) -> str:
-    """Say whether ddhcp is faster or slower than its rival, which takes all rounds to agree."""
+    """Say whether ddhcp is faster or slower than its rival, and whether the rounds disagree about that."""
     if found is None:
         return NOT_MEASURED
-    return "faster" if found.low > 1 else SLOWER if found.high < 1 else TIE
+    word = "faster" if found.median > 1 else SLOWER
+    return word + _doubt(found)
+
+
+def _doubt(found: Spread) -> str:
+    return f"; {UNDECIDED}" if found.low <= 1 <= found.high else ""
 
 
 def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
@@ -343,9 +348,9 @@ def _headlines(results: Results) -> str:
         def cell(phase: str) -> str:
             found = _ratio(results, scenario, phase, ours, theirs)
             rate = _median(results, f"{scenario.name} {ours}", phase, "per_s")
-            if verdict(found) == TIE:
-                return f"{rate} ({TIE} with Kea)"
-            return f"{rate} ({_times(found.median)} \N{MULTIPLICATION SIGN} Kea)" if found else NOT_MEASURED
+            if found is None:
+                return NOT_MEASURED
+            return f"{rate} ({_times(found.median)} \N{MULTIPLICATION SIGN} Kea{_doubt(found)})"
 
         return [title, cell("renew"), cell("acquire")]
 

@@ -58,8 +58,8 @@ def write(tmp_path):
     ("rates", "row"),
     [
         ((1200, 2000, 1500), "1,500 | 1,000 | 1.50 (1.20 to 2.0) | faster | 67 / 100"),
-        ((900, 2000, 1500), "1.50 (0.90 to 2.0) | a tie"),
-        ((900, None, 500, 700), "0.70 (0.50 to 0.90) | slower"),
+        ((900, 2000, 1500), "1.50 (0.90 to 2.0) | faster; rounds disagree"),
+        ((900, None, 500, 700), "0.70 (0.50 to 0.90) | slower |"),
     ],
 )
 def test_only_what_exceeds_the_spread_is_claimed(rates: tuple[float | None, ...], row: str) -> None:
@@ -69,7 +69,7 @@ def test_only_what_exceeds_the_spread_is_claimed(rates: tuple[float | None, ...]
 def test_a_ratio_is_that_of_the_rates_beside_it() -> None:
     found = results(1200, 1500, 2400)
     found["runs"]["single kea"] = [{"other_load": 0.0, "acquire": {"per_s": rate}} for rate in (1000, 2000, 2000)]
-    assert "| 1,500 | 2,000 | 0.75 (0.75 to 1.20) | a tie |" in SECTIONS["new clients"](found)
+    assert "| 1,500 | 2,000 | 0.75 (0.75 to 1.20) | slower; rounds disagree |" in SECTIONS["new clients"](found)
 
 
 def test_the_published_ratios_agree_with_their_rates() -> None:
@@ -130,11 +130,11 @@ def test_a_row_without_results_is_marked_not_measured() -> None:
     assert "| a pair | not measured | not measured | not measured | not measured |" in report(results(1000))
 
 
-def test_a_tie_is_a_tie_in_the_headlines_too(write) -> None:
+def test_the_headlines_say_too_that_rounds_disagree(write) -> None:
     found = complete()
     found["runs"]["single ddhcp"][0]["acquire"] = {"per_s": 900}
-    assert "| a tie |" in SECTIONS["new clients"](found)
-    assert "| 2,000 (a tie with Kea) |" in write(found)[1]
+    assert "| faster; rounds disagree |" in SECTIONS["new clients"](found)
+    assert "| 2,000 (2.0 \N{MULTIPLICATION SIGN} Kea; rounds disagree) |" in write(found)[1]
 
 
 def test_a_tie_with_a_lower_median_is_no_lead_of_kea(write) -> None:
