@@ -249,9 +249,10 @@ def test_explain_shows_recent_decisions(run: Run) -> None:
 
 
 def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
-    """An ambiguous name lists the matching addresses."""
-    names = ["printer", "Phone", "phone", "printer-2"]
+    """An ambiguous name lists the matching devices. The leases of one device count once."""
+    names = ["printer", "Phone", "phone", "printer-2", "printer"]
     rows = [LEASE | {"address": f"10.0.0.{number}", "hostname": name} for number, name in enumerate(names, 1)]
+    rows[2]["mac"] = "02:00:5E:10:00:03"
 
     def answer(request: Request) -> bytes:
         asked = request.arguments
@@ -265,7 +266,7 @@ def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
     assert "It is the printer's." in run("explain", "Printer")[1]
     status, _, error = run("explain", "phone")
     assert status == 2
-    assert "10.0.0.2, 10.0.0.3" in error
+    assert f"{LEASE['mac']} (10.0.0.2), 02:00:5E:10:00:03 (10.0.0.3)" in error
     assert "neither an IPv4 address" in run("explain", "nobody")[2]
 
 

@@ -12,17 +12,12 @@ from typing import TYPE_CHECKING, Protocol, cast
 from ..console.durations import duration
 from .client_ids import device_of, identifiers_of, read_client_id, read_identifier
 from .client_search import Row, address_order
+from .name_lookup import holders, is_called, only_device, relevant
 
 if TYPE_CHECKING:
     from . import replies
 
-MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
-
 _KEPT = "over, but no other client gets the address until the servers agree"
-
-
-class AmbiguousName(ValueError):
-    """Several clients have the name that was asked about."""
 
 
 class Source(Protocol):
@@ -64,8 +59,15 @@ async def _resolved(source: Source, name: str) -> str | None:
 
     The daemon's own ``explain`` cannot look up such a name.
     """
-    called = list(filter(_name_filter(name), await source.leases_about(name, 4)))
-    return _address_of(name, called) or _duid_of(name, await source.leases_about(name, 6))
+    leases = relevant(list(filter(_name_filter(name), await source.leases_about(name, 4))))
+    if not leases:
+        return only_device(name, {row["duid"]: row["address"] for row in relevant(await source.leases_about(name, 6))})
+    devices = holders(leases)
+    if read_client_id(name) is None:  # an identifier means one client, even with several MAC addresses
+        only_device(name, {device: row["address"] for device, row in devices.items()})
+    device, lease = next(iter(devices.items()))
+    is_known_by_mac = lease["state"] != "leased" and device == lease["mac"]
+    return device if is_known_by_mac else str(lease["address"])
 
 
 def _about(explained: replies.LocalExplanation) -> Callable[[Row], bool]:
@@ -89,37 +91,7 @@ def _name_filter(name: str) -> Callable[[Row], bool]:
     """Build a filter for clients with this host name or identifier."""
     if identifier := read_identifier(name):
         return lambda row: identifier in identifiers_of(row)
-    wanted = name.strip().lower()
-    return lambda row: (row["hostname"] or "").lower() == wanted
-
-
-def _address_of(name: str, called: Sequence[Row]) -> str | None:
-    """Return the address of the client named ``name``, or None.
-
-    For a client whose lease has ended, that is its MAC address.
-    """
-    active = [row for row in called if row["state"] == "leased"]
-    if called and not active and set(map(device_of, called)) == {called[0]["mac"]}:
-        return str(called[0]["mac"])
-    called = active or called
-    if len(called) > 1 and read_client_id(name) is None:  # one client can have a lease in each subnet
-        raise _ambiguous(name, called)
-    return called[0]["address"] if called else None
-
-
-def _duid_of(name: str, called: Sequence[Row]) -> str | None:
-    """Return the DUID of the DHCPv6 client named ``name``, or None."""
-    active = [row for row in called if row["state"] == "leased"]
-    by_duid = {row["duid"]: row for row in active or called}
-    if len(by_duid) > 1:
-        raise _ambiguous(name, list(by_duid.values()))
-    return next(iter(by_duid), None)
-
-
-def _ambiguous(name: str, called: Sequence[Row]) -> AmbiguousName:
-    addresses = ", ".join(row["address"] for row in called[:MAX_AMBIGUOUS_LISTED])
-    more = f" and {len(called) - MAX_AMBIGUOUS_LISTED} more" if len(called) > MAX_AMBIGUOUS_LISTED else ""
-    return AmbiguousName(f"several clients are called {name!r}: {addresses}{more}; give the address of one")
+    return lambda row: is_called(name, row["hostname"])
 
 
 def _ipv6_subjects(subject: str, explained: replies.LocalExplanation, clients: Sequence[Row]) -> list[str]:

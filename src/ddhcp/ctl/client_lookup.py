@@ -15,6 +15,7 @@ from ..console.addresses import read_ipv4, read_mac
 from ..control_protocol import client_ids, commands
 from ..control_protocol.devices import device_id, host_identifiers, lease_identifiers, running
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
+from ..control_protocol.name_lookup import holders, is_ambiguity, is_called, only_device, relevant
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
@@ -22,12 +23,10 @@ from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-_MAX_LISTED = 5  # devices named in the error about an ambiguous subject
-
 # A device as the daemon's commands name it: by one MAC address, client identifier or DUID, or by all MAC addresses of
 # its reservation.
 DeviceNames = tuple[str, ...]
-Candidates = dict[DeviceNames, str | None]  # the devices that match, each with any IPv4 address to show in an error
+Candidates = dict[DeviceNames, str | None]  # the devices that match, each with any address to show in an error
 
 
 def reserved_device(host: Mapping[str, Any]) -> DeviceNames:
@@ -49,6 +48,7 @@ class ClientLookup:
         self._daemon = daemon
         self._subject = subject
         self._nodes: Object = {}  # which servers have replied to the query for leases; empty before that query
+        self._ambiguity: CtlError | None = None  # set if the daemon knows several devices of that name
         address = read_ipv4(subject)
         prefix = read_prefix(subject)
         duid = read_duid(subject)
@@ -66,7 +66,7 @@ class ClientLookup:
             return address == self.address
         if self.mac:
             return self.mac in macs
-        return self._subject.strip().lower() in (name.lower() for name in names if name)
+        return is_called(self._subject, *names)
 
     @cached_property
     def reservations(self) -> Sequence[Mapping[str, Any]]:
@@ -121,13 +121,13 @@ class ClientLookup:
         with ``prefer_reservation`` the device for which it is reserved.
         """
         devices = self._devices(prefer_reservation=prefer_reservation)
-        if not devices:
+        device = only_device(self._subject, devices, lambda names: names[0], CtlError)
+        if self._ambiguity is not None:
+            raise self._ambiguity
+        if device is None:
             warn_missing(self._nodes)
             raise CtlError(f"no lease or reservation matches {self._subject!r}; give a MAC address (02:00:5e:10:00:01)")
-        if len(devices) > 1:
-            listed = ", ".join(f"{each[0]} ({address})" for each, address in list(devices.items())[:_MAX_LISTED])
-            raise CtlError(f"{len(devices)} clients match {self._subject!r}: {listed}; give the MAC address of one")
-        return next(iter(devices))
+        return device
 
     def device_if_unique(self) -> DeviceNames:
         """Return the one matching device, or an empty tuple if there are none or several."""
@@ -162,8 +162,8 @@ class ClientLookup:
         is_holder_meant = self.address is not None and not prefer_reservation
         if reserved and not is_holder_meant:
             return reserved
-        if holders := self._devices_by_ipv4_lease(may_have_ended=not reserved):
-            return holders
+        if leased := self._devices_by_ipv4_lease(may_have_ended=not reserved):
+            return leased
         return reserved or self._devices_by_ipv6_lease() or self._devices_without_address()
 
     def _devices_by_reservation(self) -> Candidates:
@@ -176,16 +176,14 @@ class ClientLookup:
         """
         leases = self._leases(self.address or self._subject)
         matching = [lease for lease in leases if self._matches(lease["address"], [], lease["hostname"])]
-        chosen = [lease for lease in matching if lease["state"] == "leased"]
-        if not chosen and may_have_ended:
-            chosen = matching
+        chosen = [lease for lease in relevant(matching) if may_have_ended or lease["state"] == "leased"]
         self.name = chosen[0]["hostname"] if chosen else None
         return self._holders(chosen)
 
     def _devices_by_ipv6_lease(self) -> Candidates:
-        macs = [lease["mac"] for lease in self.leases6 if lease["mac"]]
-        names = macs or [lease["duid"] for lease in self.leases6 if lease["duid"]]
-        return {(name,): None for name in names}
+        leases = relevant(self.leases6)
+        key = "mac" if any(lease["mac"] for lease in leases) else "duid"
+        return {(lease[key],): lease["address"] for lease in leases if lease[key]}
 
     def _devices_without_address(self) -> Candidates:
         """Let the daemon look the name up: it also knows the names of denied and refused devices."""
@@ -193,7 +191,9 @@ class ClientLookup:
             return {}
         try:
             mac = self._daemon.ask(commands.EXPLAIN, subject=self._subject.strip()).get("mac")
-        except CtlError:
+        except CtlError as error:
+            if is_ambiguity(error):
+                self._ambiguity = error
             return {}
         return {(mac,): None} if mac else {}
 
@@ -211,10 +211,7 @@ class ClientLookup:
 
     def _holders(self, leases: list[replies.Lease]) -> Candidates:
         """Return the devices that hold ``leases``. One client may hold several, in different subnets."""
-        by_mac: dict[str, list[replies.Lease]] = {}
-        for lease in leases:
-            by_mac.setdefault(lease["mac"], []).append(lease)
-        devices: Candidates = {(device_id(lease, by_mac[lease["mac"]]),): lease["address"] for lease in leases}
+        devices: Candidates = {(device,): lease["address"] for device, lease in holders(leases).items()}
         is_one_client = len(devices) == 1 and len(set(map(client_ids.client_id_of, leases))) == 1
         if is_one_client:  # a command will act on this device, so its exact name is worth further requests
             return {(self._exact_name(leases[0]),): leases[0]["address"]}

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from ..control_protocol import commands
 from ..control_protocol.client_search import less_complete, with_vendor
-from ..control_protocol.explanation import AmbiguousName, explain
+from ..control_protocol.explanation import explain
+from ..control_protocol.name_lookup import AmbiguousName
 from .connection import CtlError
 from .daemon_client import Daemon, Object, UnsupportedByClassic
 from .lease_commands import query_all_nodes, warn_missing

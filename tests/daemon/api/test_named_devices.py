@@ -86,6 +86,21 @@ def test_keas_api_reserves_by_client_identifier(lan: LivedInLan) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("is_denied", [False, True], ids=["with leases", "denied"])
+def test_every_command_lists_the_devices_that_share_a_name(lived_in: LivedInLan, is_denied: bool) -> None:
+    server = lived_in.servers[0]
+    twins = [Device("twin", number, ANNEX) for number in (201, 202)]
+    macs = [twin.mac.hex(":").upper() for twin in twins]
+    for twin, mac in zip(twins, macs, strict=True):
+        if is_denied:
+            server.ctl("deny", mac)
+        assert bool(lived_in.residents.boot(twin)) != is_denied
+    (error,) = {server.ctl(command, "Twin", status=2) for command in ("explain", "deny", "release")}
+    assert "2 devices are called 'Twin'" in error
+    assert all(mac in error for mac in macs)
+
+
+@pytest.mark.slow
 def test_each_identifier_finds_its_device(lan: LivedInLan) -> None:
     server, compute = lan.servers[1], BY_NAME["compute"].client_id
     for subject, name in {

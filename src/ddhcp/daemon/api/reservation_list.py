@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...control_protocol import client_ids
-from ...control_protocol.explanation import MAX_AMBIGUOUS_LISTED
 from ...control_protocol.ipv6_subjects import read_prefix
+from ...control_protocol.name_lookup import is_called, only_device
 from ...core import Node, dotted
 from ...core.host_table import CLIENT_ID, DUID
 from ...core.inspection.service import LEFT_TO_OTHERS
@@ -64,7 +64,6 @@ class ReservationList:
             return self._identified(client_id=identifier, duid=identifier)
         address = read_ipv4(subject)
         mac = read_mac(subject)
-        name = subject.strip().lower()
         hosts = self._node.config.policy.hosts
         if address is not None:
             host = hosts.by_address.get(Address(int(address)))
@@ -74,8 +73,7 @@ class ReservationList:
         return [
             host
             for host in self._node.reservations()
-            if mac in host.hardware_addresses
-            or name in (host.name.lower(), (hostname_text(host.hostname) or "").lower())
+            if mac in host.hardware_addresses or is_called(subject, host.name, hostname_text(host.hostname))
         ]
 
     def _identified(self, client_id: bytes, duid: bytes) -> list[Reservation]:
@@ -214,13 +212,10 @@ class ReservationList:
         """Return the chaddr of the denied, reserved or unserved device with this name, which must be unique."""
         wanted = name.strip()
         local_labels = self._manager.effective.local[LABELS]
-        labelled_here = [mac for mac, label in local_labels.items() if label.lower() == wanted.lower()]
+        labelled_here = [mac for mac, label in local_labels.items() if is_called(name, label)]
         named = labelled_here or labels.called(self._manager.shared, wanted)
         chaddrs = [mac.ljust(CHADDR_SIZE, b"\0") for mac in named] or self._unserved_called(wanted)
-        if len(chaddrs) > 1:
-            macs = ", ".join(map(mac_text, chaddrs[:MAX_AMBIGUOUS_LISTED]))
-            raise RequestError(f"{len(chaddrs)} devices are called {wanted!r}: {macs}; give the MAC address of one")
-        return chaddrs[0] if chaddrs else None
+        return only_device(name, dict.fromkeys(chaddrs), mac_text, RequestError)
 
     def _unserved_called(self, name: str) -> list[bytes]:
         """Return the chaddr of each IPv4 client that has sent this host name, and got no lease."""

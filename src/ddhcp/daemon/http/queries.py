@@ -30,9 +30,10 @@ from ...control_protocol.client_search import (
 )
 from ...control_protocol.commands import Command, Reply
 from ...control_protocol.devices import ENDED_STATES
-from ...control_protocol.explanation import AmbiguousName, explain
+from ...control_protocol.explanation import explain
 from ...control_protocol.lease_counts import count_leases
 from ...control_protocol.map_parts import joined_map
+from ...control_protocol.name_lookup import AmbiguousName
 from ...settings import dhcp
 from ..api.arguments import RequestError
 from ..api.commands import API_VERSION

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from ....console.durations import duration
+from ....control_protocol.name_lookup import is_called, only_device
 from ....core import Node
 from ....core.authority.states import NORMAL, NOT_STORED
 from ....core.ipv6.binding import Binding6
@@ -25,7 +26,6 @@ from ....core.state.blocks import BlockState
 from ....core.state.decision_log import Decision
 from ....core.state.relation import is_listed6
 from ....primitives.identifiers import Address
-from ...health.occurrences import listed
 from ...health.waits import why_reserved_is_withheld, why_withheld
 from ...rows import mac_text, node_text
 from ..arguments import RequestError
@@ -195,21 +195,17 @@ class Explainer:
 
     def called(self, name: str) -> replies.LocalExplanation | None:
         """Describe the reserved or unserved DHCPv6 client with a name; None if there is none."""
-        wanted = name.strip().lower()
         for host in self._node.reservations():
-            is_called = wanted in (host.name.lower(), host.hostname.decode(errors="replace").lower())
-            if not wanted or not is_called or host.address is not None:
+            if host.address is not None or not is_called(name, host.name, host.hostname.decode(errors="replace")):
                 continue
             if host.duids:
                 return self.client(host.duids[0])
             if reserved := _reserved(host, self._node):
                 return self.address(reserved[0])
-        unserved = map(self._slots.client, self._node.decisions.called(wanted.encode(errors="replace")))
+        unserved = map(self._slots.client, self._node.decisions.called(name.strip().encode(errors="replace")))
         duids = sorted({client.duid for client in unserved if client is not None and client.duid})
-        if len(duids) > 1:
-            names = listed([duid.hex(":") for duid in duids])
-            raise RequestError(f"{len(duids)} devices are called {name.strip()!r}: {names}; give the DUID of one")
-        return self.client(duids[0]) if duids else None
+        duid = only_device(name, dict.fromkeys(duids), lambda duid: duid.hex(":"), RequestError)
+        return self.client(duid) if duid else None
 
     def _describe(
         self, clients: Sequence[tuple[bytes, Binding6]], hosts: Iterable[Reservation]
