@@ -25,6 +25,7 @@ from ddhcp.testbed.waiting import wait_until
 
 READY_S = 200.0
 SETTLE_S = 5.0
+NODE = "{node}"  # in an option, stands for the number of the node
 _SENT = ("mcast.send_pkg", "direct.send_pkg")
 _SENT_BYTES = ("mcast.send_byte", "direct.send_byte")
 
@@ -76,7 +77,8 @@ class Swarm:
         self._nodes[realm] = self._start(realm)
 
     def _start(self, realm: int) -> subprocess.Popen[bytes]:
-        command = [*daemon_command(), *self._options, "-i", SWARM_INTERFACE]
+        options = [each.replace(NODE, str(realm)) for each in self._options]
+        command = [*daemon_command(), *options, "-i", SWARM_INTERFACE]
         command += ["-c", INTERFACE, "-C", str(self._socket(realm))]
         command += ["--store", str(self._directory / f"{realm}.sqlite")]
         # The daemon may run with the system's interpreter, which does not know this virtual environment.

@@ -85,6 +85,8 @@ class PeerView:
     ``is_trusted``: it is authenticated. ``reads_memos``: it accepts management messages.
     ``plan_differs``: its subnets or reservations conflict with this node's.
     ``state``: "up", "silent" (overdue), "stopped" (cleanly) or "unheard" (known only indirectly).
+    ``is_running``: it is up, or so little overdue that lost announcements may be the cause.
+    ``incarnation``: changes at each of its restarts.
     """
 
     address: NodeIdentity
@@ -100,6 +102,9 @@ class PeerView:
     name: str = ""
     state: str = "up"
     reads_memos: bool = False
+    is_running: bool = True
+    is_partner: bool = False
+    incarnation: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)

@@ -210,7 +210,7 @@ class Parts:
             effect_runner=self.effect_runner, links=self.links, name_exchange=self.name_exchange, hooks=hooks,
             timed=self.timed, watch=self.watch,
         )  # fmt: skip
-        for part in (self.cluster, self._history, self.registered, self._groups):
+        for part in (self.cluster, self._history, self.registered, self._groups, self.name_exchange.notices):
             self.timed.add(part.deadline, part.run)
         self.timed.add(self.links.deadline, self._rescan_if_due)
         if hooks is not None:

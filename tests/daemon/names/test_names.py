@@ -9,7 +9,6 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -20,6 +19,7 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.policy import Network, Policy, Profile, Reservation, Subnet
+from ddhcp.core.views import PeerView
 from ddhcp.daemon.names import messages
 from ddhcp.daemon.names.config import NamesConfig
 from ddhcp.daemon.names.directory import Directory
@@ -464,10 +464,14 @@ def test_reservations_have_names_without_a_lease_and_nodes_keep_theirs(
 # -- exchange between nodes -----------------------------------------------------------------------------------
 
 
-def test_the_event_loop_polls_a_peer_every_three_seconds(
+def running_peer(address: bytes) -> PeerView:
+    return PeerView(address, bytes(8), 0.0, True, None, 0, 0, "ddhcp", name="older", reads_memos=True)
+
+
+def test_the_event_loop_polls_a_peer_without_notices_every_three_seconds(
     daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    peer = SimpleNamespace(address=memo(b"").source, state="up", reads_memos=True, name="partner")
+    peer = running_peer(memo(b"").source)
     monkeypatch.setattr(type(daemon.node.inspect), "peers", lambda *_: [peer])
     names = make_file()
     assert names.deadline() == math.inf
@@ -533,7 +537,7 @@ def test_a_presence_query_is_passed_to_the_node_where_the_client_renewed(
 ) -> None:
     asker, place = bytes(16), b"p" * 16
     monkeypatch.setattr(type(daemon.node.inspect), "place", lambda *_: place)
-    monkeypatch.setattr(type(daemon.node.inspect), "peers", lambda *_: [SimpleNamespace(address=place, state="up")])
+    monkeypatch.setattr(type(daemon.node.inspect), "peers", lambda *_: [running_peer(place)])
     query = messages.PresenceQuery(0x0A000009, PRINTER, daemon.now, may_forward=True)
     result = messages.Presence(query.address, PRINTER, daemon.now, True)
     for source, message in (

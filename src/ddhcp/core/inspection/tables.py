@@ -50,6 +50,7 @@ from .waits import WaitInspection
 MAX_INTRODUCED = 64  # names of nodes that were never heard; the oldest is forgotten
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
+RUNNING_PERIODS = 3  # intervals between announcements, for which a silent peer is still taken to run
 MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
 MAX_NAMESAKES = 32  # among more nodes of one name, only partners are compared, which keeps a listing linear
 
@@ -494,6 +495,9 @@ class Inspection(Component):
                 name=self.name_of(peer.address),
                 state=_state_of(peer, now, has_carrier=self._context.has_carrier),
                 reads_memos=reads_memos(peer),
+                is_running=_state_of(peer, now, has_carrier=self._context.has_carrier, periods=RUNNING_PERIODS) == "up",
+                is_partner=bool(peer.partner_address),
+                incarnation=peer.incarnation,
             )
             for peer in sorted(self._peers, key=lambda peer: peer.heard_at)
             if peer.address not in self._peers.retired
@@ -507,10 +511,10 @@ def _runs_ddhcp(peer: Peer) -> bool | None:
     return False if is_classic(peer) else None
 
 
-def _state_of(peer: Peer, now: float, *, has_carrier: bool) -> str:
+def _state_of(peer: Peer, now: float, *, has_carrier: bool, periods: int = 1) -> str:
     if peer.heard_at == LONG_AGO:
         return "unheard"
     if peer.has_left:
         return "stopped"
-    is_late = peer.expected_s > 0 and now - peer.heard_at > peer.expected_s + LATE_S
+    is_late = peer.expected_s > 0 and now - peer.heard_at > periods * peer.expected_s + LATE_S
     return "silent" if is_late or peer.is_unreachable or not has_carrier else "up"

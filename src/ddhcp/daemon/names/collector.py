@@ -40,11 +40,12 @@ from .table import Name, NameTable, Refusal
 SCAN_INTERVAL_S = 3.0  # between scans; longer for a large table
 SCAN_AHEAD_S = 1.0  # an update includes a scan that would come due in the pause after that update
 IDLE_FACTOR = 50  # after a scan or a save, pause this many times as long as it took
-MAX_QUEUED_RANKINGS = 4096  # messages; peers repeat them in every round
+MAX_QUEUED_RANKINGS = 4096  # messages; peers repeat them
 MAX_QUERIES = 16  # about the presence of clients, per update
 QUERY_RETRY_S = 1.5  # while there is no recent result
 QUERY_INTERVAL_S = 30.0  # once there is a recent result; another node's query may have led to a newer one
 UNANSWERED_QUERIES = 8  # after this many, as with an older peer, only ``QUERY_INTERVAL_S`` applies
+DISAGREEMENT_S = 45.0  # after a peer had other winners, for which this node repeats all presence queries itself
 FIRST_SWEEP_S = 3600.0  # by then the peers have reported their leases, and the clock is set
 SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
 ETC_HOSTS = Path("/etc/hosts")
@@ -92,6 +93,7 @@ class NameCollector:
         self.presences: deque[Presence] = deque(maxlen=MAX_QUEUED_RANKINGS)
         self.rankings: list[Ranking] = []
         self.default_domain = default_domain
+        self.disagreed_at = -math.inf  # when a peer last had other winners; set by the event loop
         self._node = node
         self._exchange = exchange
         self._leases = exchange.leases
@@ -211,6 +213,8 @@ class NameCollector:
         self._asked = {query.address: self._asked.get(query.address, _NEVER_ASKED) for query, _ in queries}
         due: list[tuple[_Asked, PresenceQuery]] = []
         for query, result in queries:
+            if result is not None and self._is_watched_by_peer(query.address, now):
+                continue
             asked = self._asked[query.address]
             has_recent_result = result is not None and result.probed_at >= query.since
             if has_recent_result:
@@ -223,6 +227,11 @@ class NameCollector:
         for asked, query in due[:MAX_QUERIES]:
             self._asked[query.address] = _Asked(now, asked.unanswered + 1)
             self._on_loop(partial(self._exchange.ask_presence, query, self._directory.reporter(query.address), now))
+
+    def _is_watched_by_peer(self, address: int, now: float) -> bool:
+        """Return whether the node that lists a lease repeats the presence query, and passes a new winner on."""
+        publishes_names = self._directory.reporter(address) in self._exchange.notices.readers
+        return publishes_names and now >= self.disagreed_at + DISAGREEMENT_S
 
     def begin_scan(self, now: float) -> None:
         """Read the first leases for the next scan, if that scan is due soon.

@@ -68,9 +68,14 @@ class Directory:
                 if lease.address not in remote or remote[lease.address][1].expires_at < lease.expires_at:
                     remote[lease.address] = (peer, lease)
         for address, (peer, lease) in self._remote.items():
-            if peer not in listings and lease.expires_at > now and len(remote) < MAX_NAMES:
+            if peer in listings or len(remote) >= MAX_NAMES:
+                continue
+            if lease.renewable_s:  # the peer has just fallen silent, and may have renewed the lease until then
+                remote.setdefault(address, (peer, replace(lease, expires_at=now + lease.renewable_s, renewable_s=0.0)))
+            elif lease.expires_at > now:
                 remote.setdefault(address, (peer, lease))
-        self._changed.update(self._remote, remote)
+        self._changed.update(self._remote.keys() - remote.keys())
+        self._changed.update(address for address, report in remote.items() if self._remote.get(address) != report)
         self._remote = remote
 
     def take_changed(self) -> dict[int, NamedLease | None]:

@@ -21,7 +21,8 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..cluster.requests import TokenBucket
 from ..links.interfaces import Interface, get_interface
 from . import messages as m
-from .leases import PART_CURSORS, REPLICAS, LocalLeases, table_number
+from .leases import PART_CURSORS, REPLICAS, LocalLeases, Page, table_number
+from .notices import Notices
 from .presence import PresenceChecks, probe_clients
 
 REPLIES_PER_S = 200  # to all peers together
@@ -30,7 +31,7 @@ MAX_ASKED = 64  # peers that are asked for their addresses
 _LEASES_PER_REPLY = 40  # about as many as fit
 _UNNAMED = "ddhcp"  # for a node whose name is no host name
 
-Report = m.NamesReply | list[m.Ranking] | m.ServerName | m.Presence
+Report = m.NamesReply | list[m.Ranking] | m.ServerName | m.Presence | m.Notice | m.Winners
 
 
 class NameExchange:
@@ -51,18 +52,21 @@ class NameExchange:
         self.on_message: Callable[[NodeIdentity, Report], None] = lambda source, message: None
         self.dns_addresses: Sequence[IPv4Address | IPv6Address] = ()
         self.presence = PresenceChecks(lambda macs: probe_clients(client_interfaces(), macs))
+        self.notices = Notices(
+            self.send, self._listing, self._running_peers, lambda: m.digest_of_server(self.server_name())
+        )
         self._node = node
         self._feed = feed
         self._shares_leases = shares_leases
         self._client_interfaces = client_interfaces
         self._replies = TokenBucket(REPLIES_PER_S, REPLIES_PER_S)
-        self._peers_up: set[NodeIdentity] = set()
+        self._running: dict[NodeIdentity, bytes] = {}
         self._peers_read_at = -math.inf
         self._peer_addresses: dict[NodeIdentity, Sequence[IPv4Address | IPv6Address]] = {}
         self._askers: dict[int, set[NodeIdentity]] = {}  # by address: who awaits the reply to a forwarded query
 
-    def send(self, peer: NodeIdentity, message: m.Message, now: float) -> None:
-        """Send a host name message to a peer.
+    def send(self, peer: NodeIdentity | None, message: m.Message, now: float) -> None:
+        """Send a host name message to a peer, or with None to all.
 
         Without ``swarm.share-clients``, messages that identify a client are dropped.
         """
@@ -154,11 +158,17 @@ class NameExchange:
             return self.server_name()
         if isinstance(request, m.PresenceQuery):
             return self._answer_presence(source, request, now)
-        if not self._shares_leases():
-            return m.NamesReply(request.number, cursor=0)  # an empty list
         # While the stored leases may be stale, do not reply: a stale list would bring back released names. Without a
         # reply, the peer keeps the names that it has.
-        return self._answer_names(request, now) if self.leases.are_current() else None
+        if self._shares_leases() and not self.leases.are_current():
+            return None
+        if request.wants_notices:
+            self.notices.subscribe(source, now)
+        return self._answer_names(request, now) if self._shares_leases() else m.NamesReply(request.number, cursor=0)
+
+    def _listing(self, cursor: int, now: float) -> list[Page]:
+        """Return the next pages of what :meth:`_answer` would list."""
+        return self.leases.pages(cursor, self._running_peers(now)) if self._shares_leases() else [Page([], [], 0)]
 
     def _answer_presence(self, source: NodeIdentity, query: m.PresenceQuery, now: float) -> m.Presence | None:
         """Answer a peer's question whether a client is present. Returns None while there is no result.
@@ -176,12 +186,14 @@ class NameExchange:
         self.send(renewed_at_node, m.PresenceQuery(query.address, query.mac, query.since), now)
         return None
 
-    def _running_peers(self, now: float) -> set[NodeIdentity]:
-        """Return the peers that are up. The result is cached for a second."""
+    def _running_peers(self, now: float) -> dict[NodeIdentity, bytes]:
+        """Return the running peers with their incarnations. The result is cached for a second."""
         if now >= self._peers_read_at + 1:
             self._peers_read_at = now
-            self._peers_up = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "up"}
-        return self._peers_up
+            self._running = {
+                peer.address: peer.incarnation for peer in self._node.inspect.peers(now) if peer.is_running
+            }
+        return self._running
 
     def _answer_names(self, request: m.NamesRequest, now: float) -> m.NamesReply:
         """Return as many named leases as fit in one reply, from the request's cursor on."""

@@ -57,6 +57,7 @@ class NamedLease:
     expires_at: float = math.inf
     holder_mac: bytes = b""  # for a reservation: the MAC in the lease of its address, which may differ from ``mac``
     rounding_s: float = field(default=0.0, compare=False)  # by which ``renewed_at`` may be too early
+    renewable_s: float = 0.0  # if its node tells of no renewals: how long the lease may outlast that node
 
     @property
     def is_ipv6(self) -> bool:
@@ -187,11 +188,11 @@ class LocalLeases:
             cursor=next_cursor,
         )
 
-    def pages(self, cursor: int) -> list[Page]:
+    def pages(self, cursor: int, skip_owners: Container[bytes] = ()) -> list[Page]:
         """Return the next page of leases. A small table comes whole, so that its scan takes one turn of the loop."""
-        pages = [self.page(cursor)]
+        pages = [self.page(cursor, PAGE_SIZE, skip_owners)]
         while pages[-1].cursor in PART_CURSORS and sum(len(each.leases) for each in pages) < PAGE_SIZE:
-            pages.append(self.page(pages[-1].cursor))
+            pages.append(self.page(pages[-1].cursor, PAGE_SIZE, skip_owners))
         return pages
 
     def _has_slots(self, *, copies: bool) -> bool:

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import math
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import astuple, dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from ...core.pool import FIRST_SLOT
 from ...dhcp import host_label
+from ...primitives.digests import blake2b
 from ...primitives.identifiers import Address
 from ...swarm import MAX_MEMO_BYTES
 from .leases import FIRST_IPV6, NamedLease
@@ -29,8 +30,15 @@ _PRESENCE = b"\x26"
 # since 0.4; as _REPLY and _RANKINGS, with IPv6 addresses
 _REPLY6 = b"\x27"
 _RANKINGS6 = b"\x28"
-KINDS = (_REQUEST, _REPLY, _RANKINGS, _SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE, _REPLY6, _RANKINGS6)
+# since 0.9
+_NOTICE = b"\x29"
+_WINNERS = b"\x2a"
+KINDS = (
+    _REQUEST, _REPLY, _RANKINGS, _SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE, _REPLY6, _RANKINGS6,
+    _NOTICE, _WINNERS,
+)  # fmt: skip
 _READS_IPV6 = b"\6"  # follows the header of a request, where version 0.3 ignores it
+_WANTS_NOTICES = _READS_IPV6 + b"\1"  # in its place; versions before 0.9 ignore the second byte
 _HEADER = struct.Struct("!cIQ")  # kind, request number, cursor
 # Address, MAC, is configured, option 81 flags, seconds since renewal, seconds left, sizes of label and client id.
 _LEASE = struct.Struct("!4s6s?hIIBB")
@@ -38,6 +46,9 @@ _LEASE6 = struct.Struct("!16s6s?hIIBB")
 _RANKING = struct.Struct("!4s6sIQQ")
 _RANKING6 = struct.Struct("!16s6sIQQ")
 _PROBE = struct.Struct("!cI6sI?")  # kind, address, MAC, milliseconds ago, may be forwarded or is present
+_DIGESTS = struct.Struct("!cQQ")  # kind, of the listing, of the server's name
+_DIGEST_OF_WINNERS = struct.Struct("!cQ?")  # kind, digest, wants a reply
+_DIGESTED = struct.Struct("!6s?hB")  # MAC, is configured, option 81 flags, size of label
 _FOREVER = 0xFFFFFFFF
 
 MAX_SERVER_ADDRESSES = 60  # with a label, as many IPv6 addresses as fit
@@ -47,11 +58,28 @@ RANKINGS_PER_MEMO = (MAX_MEMO_BYTES - 1) // _RANKING6.size
 
 @dataclass(frozen=True, slots=True)
 class NamesRequest:
-    """Asks a peer for its leases with host names, starting at ``cursor`` (0 at first)."""
+    """Asks a peer for its leases with host names, starting at ``cursor`` (0 at first). Notices imply ``with_ipv6``."""
 
     number: int
     cursor: int
     with_ipv6: bool = False
+    wants_notices: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """The digests of a node's listing of named leases, and of its :class:`ServerName`."""
+
+    listing: int
+    server: int
+
+
+@dataclass(frozen=True, slots=True)
+class Winners:
+    """The digest of a node's winners. A peer with other winners sends its rankings, and on request its digest."""
+
+    digest: int
+    wants_reply: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +141,45 @@ class Presence:
     is_present: bool
 
 
-Message = NamesRequest | NamesReply | list[Ranking] | ServerRequest | ServerName | PresenceQuery | Presence
+Message = (
+    NamesRequest | NamesReply | list[Ranking] | ServerRequest | ServerName | PresenceQuery | Presence | Notice | Winners
+)
+
+
+def _digest(items: Iterable[bytes]) -> int:
+    """Return 64 bits that stand for a set. The digests of its parts combine by XOR."""
+    digest = 0
+    for item in items:
+        digest ^= int.from_bytes(blake2b(item, digest_size=8).digest(), "big")
+    return digest
+
+
+def digest_of_leases(leases: Iterable[NamedLease]) -> int:
+    """Return a digest of all that a reply says about these leases, but for their times."""
+    return _digest(map(_without_times, leases))
+
+
+def _without_times(lease: NamedLease) -> bytes:
+    fixed = _DIGESTED.pack(lease.mac, lease.is_configured, lease.fqdn_flags, len(lease.label))
+    return _packed(lease.address) + fixed + lease.label.encode() + lease.client_id
+
+
+def digest_of_winners(rankings: Iterable[Ranking]) -> int:
+    """Return a digest of which addresses have won their names."""
+    return _digest(_packed(each.address) for each in rankings)
+
+
+def digest_of_server(name: ServerName) -> int:
+    """Return a digest of a node's name and addresses."""
+    return _digest([encode(name, now=0)])
+
+
+def ranking_messages(rankings: list[Ranking]) -> Iterator[list[Ranking]]:
+    """Divide rankings into messages, each of one address family."""
+    for is_ipv6 in (False, True):
+        of_family = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
+        for start in range(0, len(of_family), RANKINGS_PER_MEMO):
+            yield of_family[start : start + RANKINGS_PER_MEMO]
 
 
 def encoded_size(lease: NamedLease) -> int:
@@ -129,7 +195,12 @@ def encode(message: Message, now: float) -> bytes:
     if isinstance(message, list):
         return _encode_rankings(message)
     if isinstance(message, NamesRequest):
-        return _HEADER.pack(_REQUEST, message.number, message.cursor) + (_READS_IPV6 if message.with_ipv6 else b"")
+        wishes = _WANTS_NOTICES if message.wants_notices else _READS_IPV6 * message.with_ipv6
+        return _HEADER.pack(_REQUEST, message.number, message.cursor) + wishes
+    if isinstance(message, Notice):
+        return _DIGESTS.pack(_NOTICE, message.listing, message.server)
+    if isinstance(message, Winners):
+        return _DIGEST_OF_WINNERS.pack(_WINNERS, message.digest, message.wants_reply)
     if isinstance(message, ServerRequest):
         return _SERVER_REQUEST
     if isinstance(message, ServerName):
@@ -179,9 +250,14 @@ def decode(data: bytes, now: float) -> Message:
         if data[:1] in (_PRESENCE_QUERY, _PRESENCE):
             kind, address, mac, age_ms, flag = _PROBE.unpack_from(data)
             return (Presence if kind == _PRESENCE else PresenceQuery)(address, mac, now - age_ms / 1000, flag)
+        if data[:1] == _NOTICE:
+            return Notice(*_DIGESTS.unpack_from(data)[1:])
+        if data[:1] == _WINNERS:
+            return Winners(*_DIGEST_OF_WINNERS.unpack_from(data)[1:])
         kind, number, cursor = _HEADER.unpack_from(data)
         if kind == _REQUEST:
-            return NamesRequest(number, cursor, data.startswith(_READS_IPV6, _HEADER.size))
+            wishes = data[_HEADER.size :]
+            return NamesRequest(number, cursor, wishes.startswith(_READS_IPV6), wishes.startswith(_WANTS_NOTICES))
         return NamesReply(number, cursor, tuple(_decode_leases(data, now)))
     except struct.error:
         raise ValueError("truncated memo") from None

@@ -36,13 +36,14 @@ from ..api.request_queue import Busy, RequestQueue
 from ..logs.event_log import EventLog
 from .collector import IDLE_FACTOR, NameCollector
 from .config import NamesConfig
+from .contests import Contests
 from .ddns.journal import Journal
 from .ddns.reconciler import DdnsStatus, Reconciler
 from .ddns.records import Registration
 from .exchange import NameExchange, Report
 from .hosts_file import HostsFile
 from .leases import is_stand_in
-from .messages import NamesReply, Presence
+from .messages import NamesReply, Notice, Presence, Winners
 from .poller import Listings, PeerPoller
 from .table import Name, Refusal
 
@@ -89,6 +90,7 @@ class NameService:
             node, exchange, self._on_loop, default_domain=config.domain, first_use_path=first_use
         )
         self._poller = PeerPoller(lambda peer, message: exchange.send(peer, message, clock()))
+        self._contests = Contests(lambda peer, message: exchange.send(peer, message, clock()))
         self._applied: NamesConfig | None = None  # what the outputs were built from; None before the first names
         self._hosts_file: HostsFile | None = None
         self._reconciler: Reconciler | None = None
@@ -98,7 +100,7 @@ class NameService:
         if config.listen:
             from .answers.service import DnsAnswers  # lazy, to save memory
 
-            self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop, self._warn)
+            self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop, self._warn, self._poller.notice_of)
             steps["dns"] = self._answers.server.serve
             for fault in self._answers.absences:
                 self._warn(f"{fault}; DNS is answered there once one has")
@@ -278,13 +280,15 @@ class NameService:
         is_new_round = now >= self._poller.next_round_at()
         if is_new_round:
             self._poller.poll(self._reachable(now), self._collector.rankings, now).map(partial(self._on_polled, now))
+            self._contests.compare(self._collector.rankings, self._exchange.notices.readers, now)
         if self._answers is not None and (is_new_round or now >= self._answers.survey_at):  # to share a wake-up
             self._answers.survey(now)
 
     def _reachable(self, now: float) -> Iterator[NodeIdentity]:
-        for peer in self._node.inspect.peers(now):
-            if peer.reads_memos and peer.state == "up":
-                yield peer.address
+        """Yield the peers of a round, once the poller knows which of them to ask for notices."""
+        peers = [peer for peer in self._node.inspect.peers(now) if peer.reads_memos and peer.is_running]
+        self._poller.follow([peer for peer in peers if not peer.is_partner], self._node.lease_time_s, now)
+        yield from (peer.address for peer in peers)
 
     def _on_polled(self, began_at: float, listings: Listings) -> None:
         self._collector.peer_listings.append(listings)
@@ -338,7 +342,13 @@ class NameService:
         if isinstance(message, NamesReply):
             self._poller.receive(source, message, self._clock())
             return
-        if isinstance(message, Presence):
+        if isinstance(message, Notice):
+            self._poller.note(source, message, self._clock())
+            return
+        if isinstance(message, Winners):
+            if self._contests.receive(source, message, self._collector.rankings):
+                self._collector.disagreed_at = self._clock()
+        elif isinstance(message, Presence):
             self._collector.presences.append(message)
         elif isinstance(message, list):  # a peer's winners of contested names
             self._collector.peer_rankings.append(message)

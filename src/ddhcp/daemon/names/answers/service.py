@@ -13,10 +13,11 @@ from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_address
 
 from ....core import Node
+from ....primitives.identifiers import NodeIdentity
 from ..collector import LoopCall
 from ..domains import Domains
 from ..exchange import NameExchange
-from ..messages import ServerName, ServerRequest
+from ..messages import Notice, ServerName, ServerRequest, digest_of_server
 from ..table import Name
 from .authority import authority, served_networks
 from .listen import resolve
@@ -25,7 +26,7 @@ from .server import DnsServer
 from .zones import Zones
 
 REFRESH_S = 3.0  # networks and peers change without notice
-SERVER_NAME_INTERVAL_S = 60.0  # between requests to one peer
+SERVER_NAME_INTERVAL_S = 60.0  # between requests to a peer that sends no notices
 FIRST_REQUESTS = 3  # sent sooner, while the peer has not replied; older versions never do
 
 
@@ -35,6 +36,7 @@ class DnsAnswers:
     def __init__(
         self, listen: Sequence[tuple[str, int]], node: Node, exchange: NameExchange, on_loop: LoopCall,
         warn: Callable[[str], None] = lambda text: None,
+        notice_of: Callable[[NodeIdentity], Notice | None] = lambda peer: None,
     ) -> None:  # fmt: skip
         self._configured = listen
         self._listening = resolve(listen)
@@ -43,6 +45,7 @@ class DnsAnswers:
         self._node = node
         self._exchange = exchange
         self._on_loop = on_loop
+        self._notice_of = notice_of
         self._peer_names: dict[bytes, ServerName] = {}  # the event loop replaces this and ``_networks`` as a whole
         self._networks: list[IPv4Network | IPv6Network] = []
         self._requests: dict[bytes, tuple[int, float]] = {}  # by peer: how many were sent, and when the last
@@ -119,7 +122,11 @@ class DnsAnswers:
         self._peer_names = {peer: name for peer, name in self._peer_names.items() if peer in self._requests}
         for address in (peer.address for peer in peers if peer.reads_memos and peer.state == "up"):
             count, sent_at = self._requests.get(address, (0, now))
-            awaits_first_reply = address not in self._peer_names and count < FIRST_REQUESTS
-            if awaits_first_reply or now >= sent_at + SERVER_NAME_INTERVAL_S:
+            name = self._peer_names.get(address)
+            if (notice := self._notice_of(address)) is not None:
+                is_due = name is None or digest_of_server(name) != notice.server
+            else:
+                is_due = (name is None and count < FIRST_REQUESTS) or now >= sent_at + SERVER_NAME_INTERVAL_S
+            if is_due:
                 self._requests[address] = (count + 1, now)
                 self._exchange.send(address, ServerRequest(), now)
