@@ -39,7 +39,7 @@ def waits(host: Host) -> set[str]:
 
 
 def dashboard_export(dashboard: str) -> str:
-    """Return what the button "Download backup" saves."""
+    """Return what the button "Export settings" saves."""
     address, _, token = dashboard.partition("#token=")
     request = urllib.request.Request(f"{address}api/v1/config", headers={"Authorization": f"Bearer {token}"})
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S) as reply:

@@ -485,7 +485,7 @@ def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_
     log = page.locator("#changes > li")
     expect(log.first).to_contain_text(re.compile("label 02:00:5e:10:00:08.*Zoë"))
     with page.expect_download() as download:
-        press(page, "Download backup")
+        press(page, "Export settings")
     download.value.save_as(backup := tmp_path / "backup.toml")
     fragment = tmp_path / "fragment.toml"
     fragment.write_text('options.ntp-servers = "192.168.1.5"\nlabels."02:00:5e:10:00:08" = "Bad"')
@@ -608,9 +608,7 @@ def test_every_page_is_accessible_fits_a_phone_and_keeps_text_as_text(page, page
 
 
 def test_a_read_token_sees_no_secret_and_no_control(pair, browser, pages):
-    harmless = re.compile(
-        r"Sign out|◐|Export .*|Download backup|Pause|[+−]|All|.* \d+|Name|Address|Hardware|Server|Last seen"
-    )
+    harmless = re.compile(r"Sign out|◐|Export .*|Pause|[+−]|All|.* \d+|Name|Address|Hardware|Server|Last seen")
     with visit(browser, URL) as page:
         page.get_by_label("Token").fill("wrong")
         page.keyboard.press("Enter")

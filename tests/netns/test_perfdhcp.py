@@ -68,7 +68,7 @@ def perfdhcp(clients: int, exchanges: int) -> tuple[int, list[dict[str, int]]]:
 
 
 def test_every_relayed_client_gets_a_unique_address(behind_a_router: None, tmp_path: Path) -> None:
-    """E1, M11."""
+    """Replies to relayed messages go to giaddr, as a real load generator expects (E1, M11)."""
     file = tmp_path / "ddhcp.toml"
     file.write_text(f'[[subnet]]\nnetwork = "{SUBNET}"\nrelays = ["{RELAY}"]\n')
     with daemon(tmp_path, "-L", "-s", str(CLIENTS * 2), "-F", str(file)):

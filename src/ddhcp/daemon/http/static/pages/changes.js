@@ -1,4 +1,4 @@
-// The change log of the shared configuration, edit conflicts, backup and restore.
+// The change log of the shared configuration, edit conflicts, export and restore.
 
 import { get, saveFile } from "../api.js";
 import { checkedFile, Input, openChange } from "../change.js";
@@ -12,20 +12,20 @@ export const TABS = [["changes", "Log"], ["text", "Configuration as text"]];
 
 const author = ({ by, node }) => `${plain(by ?? "unknown user")} on ${plain(node)}`;
 
-async function backUp() {
+async function exportSettings() {
   const { toml, local_only: localOnly } = await get("config");
   saveFile(new Blob([toml], { type: "application/toml" }), `ddhcp-${new Date().toLocaleDateString("en-CA")}.toml`);
-  if (localOnly) showNotice("The backup has the shared configuration. Save this server's own file too: it has further settings.", true);
+  if (localOnly) showNotice("The export has the shared configuration. Save this server's own file too: it has further settings.", true);
 }
 
 const upload = () => openChange({
   title: "Upload a configuration",
-  help: "Applies a backup or another TOML file on all servers.",
+  help: "Applies an export or another TOML file on all servers.",
   fields: () => html`
     <${Input} label="TOML file" name="file" type="file" accept=".toml,.backup,.txt" required />
     <label class="field">What to do with it
       <select name="mode">
-        <option value="replace">Replace everything, as for a backup</option>
+        <option value="replace">Replace everything, as for an export</option>
         <option value="merge">Merge it into the configuration</option>
       </select>
     </label>`,
@@ -116,7 +116,7 @@ export function Changes() {
   const latest = log.find((entry) => entry.changes.length);
   return html`
     <${Head} title="Changes" tabs=${TABS}>
-      <${Button} class="primary" run=${backUp}>Download backup<//>
+      <${Button} class="primary" run=${exportSettings}>Export settings<//>
       <${Action} run=${upload}>Upload<//>
     <//>
     ${config && config.conflicts + config.overridden > 0 && html`<${Exceptions} key=${config.conflicts} />`}
