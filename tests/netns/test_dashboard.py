@@ -112,8 +112,27 @@ def test_the_pages_follow_the_mesh(site: Site, page: Page) -> None:
     expect(page.locator("#events li").filter(has_text="client-moved")).to_have_count(1)
     go(page, "")
     expect(page.locator("#verdict")).to_have_text("Replicated")
+    expect(page.locator("#mesh")).to_have_text("2 of 2 nodes heard.")
+    expect(page.locator("#subnets .pill")).to_have_text("Mesh")
+    page.set_viewport_size(PHONE)
+    page.locator("#nodes tr", has_text="cellar").get_by_role("link", name="1 device").click()
+    expect(device_row(page, address).get_by_text("at cellar")).to_be_visible()
+    go(page, "")
     site.mesh.nodes[1].stop()
     expect(page.locator("#verdict")).to_have_text("Not redundant")
+    expect(page.locator("#mesh")).to_have_text("1 of 2 nodes heard. Missing: cellar.")
+    page.get_by_role("link", name="Open the servers").click()
+    search = page.get_by_label("Search nodes")
+    expect(search).to_be_visible()
+    names = page.locator("#nodes .name")
+    expect(names).to_have_text(["cellar", "roof"])
+    press(page, "Last contact")
+    expect(names).to_have_text(["roof", "cellar"])
+    search.fill("missing")
+    expect(names).to_have_text(["cellar"])
+    press(page, "Retire cellar")
+    press(page, "Retire")
+    expect(page.locator("#servers li")).to_have_count(1)
 
 
 def test_the_page_survives_the_daemons_restart(site: Site, page: Page) -> None:
@@ -236,6 +255,7 @@ def test_an_unknown_state_of_a_partner_is_shown_as_the_daemon_words_it(site: Sit
     page.route("**/api/v1/status", lambda route: route.fulfill(json=status))
     partner = {"name": "garage", "address": "fe80::2", "state": "down", "phase": "a-new-state", "meaning": "It is off."}
     status["redundancy"]["peers"] = [partner | {"ends_s": 3600, "at_end": "It ends", "command": "ddhcpctl mend it"}]
+    status["mesh"] = None
     page.reload()
     go(page, "servers")
     expect(page.locator("#servers")).to_contain_text(

@@ -138,6 +138,13 @@ class PeerCounts(TypedDict):
     classic: Count
 
 
+class Mesh(TypedDict):
+    nodes: Annotated[Count, "The nodes that ran in the last week and are not retired, this one included"]
+    heard: Count
+    missing: Annotated[list[str], "The names of up to eight missing nodes"]
+    text: Annotated[str, "The same for people"]
+
+
 class AddressCounts(TypedDict):
     subnets: Count
     size: Count
@@ -281,6 +288,7 @@ class Status(NamedNode, KeyAndConfig):
     blocks: BlockCounts
     leases: Annotated[LeaseCounts, "In this node's own blocks"]
     peers: PeerCounts
+    mesh: NotRequired[Annotated[Mesh | None, "Null for a single server, for failover partners, and with etcd"]]
     addresses: AddressCounts
     ipv6: Annotated[Status6 | None, "DHCPv6, which the other counts omit; null if no node has an IPv6 subnet"]
     redundancy: Redundancy
@@ -313,6 +321,7 @@ class SubnetRedundancy(TypedDict):
     state: Annotated[
         str, "unused: the subnet has nothing to lease", one_of("redundant", "unproven", "single", "none", "unused")
     ]
+    mesh: NotRequired[Annotated[bool, "It is unproven only because each of its servers has its own clients"]]
     proven: Annotated[Count, "Servers that clients' messages demonstrably reach"]
     possible: Annotated[Count, "Those, and the servers without evidence either way"]
     text: Annotated[str, "Cause and remedy; empty if the subnet is redundant or unused"]
@@ -452,6 +461,7 @@ class Leases(TypedDict):
     nodes: NotRequired[Annotated[QueriedNodes, 'With "everywhere"']]
     count: NotRequired[Annotated[Count, 'With "count"']]
     states: NotRequired[Annotated[dict[str, int], 'With "count": the leases by state']]
+    by_node: NotRequired[Annotated[dict[str, int], 'With "count": the running leases by the serving node\'s address']]
     left_out: NotRequired[Annotated[Count, 'The leases beyond "up_to"']]
 
 
@@ -559,6 +569,20 @@ class Peer(NamedNode):
     has_key: Annotated[bool, "Whether the peer's messages are authenticated with the swarm key"]
     client_address: NotRequired[Annotated[str, "An IPv4 address at which a partner serves clients"]]
     dashboard: NotRequired[Annotated[str, "The URL of a partner's dashboard"]]
+    blocks: NotRequired[Annotated[Count, "The IPv4 blocks that the peer claims"]]
+    presence: NotRequired[Annotated[str, "In a mesh. gone: no longer counted", one_of("heard", "missing", "gone")]]
+    can_retire: NotRequired[Annotated[bool, "In a mesh: whether all nodes have had the time to miss the peer"]]
+
+
+class MeshNode(NamedNode):
+    state: Annotated[str, "gone: no longer counted", one_of("this node", "heard", "missing", "gone")]
+    software: Annotated[str | None, "Untrusted text"]
+    devices: Annotated[Count | None, "Running leases last renewed at the node; null if it does not tell"]
+    addresses: Annotated[Count, "IPv4 addresses in the node's blocks"]
+    share: Annotated[float | None, "Those as a fraction of the pool"]
+    heard_ago_s: Annotated[float | None, "Null if the node was not heard since this one started"]
+    loss: Annotated[float | None, "Estimated fraction of the node's announcements that were lost"]
+    can_retire: bool
 
 
 class Peers(TypedDict):

@@ -87,6 +87,8 @@ class PeerView:
     ``state``: "up", "silent" (overdue), "stopped" (cleanly) or "unheard" (known only indirectly).
     ``is_running``: it is up, or so little overdue that lost announcements may be the cause.
     ``incarnation``: changes at each of its restarts.
+    ``silent_s``: ``heard_ago_s``, but at most this node's uptime. ``expected_s``: its longest announcement interval.
+    ``has_served``: it may have had clients.
     """
 
     address: NodeIdentity
@@ -105,6 +107,9 @@ class PeerView:
     is_running: bool = True
     is_partner: bool = False
     incarnation: bytes = b""
+    silent_s: float = 0.0
+    expected_s: float = 0.0
+    has_served: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ import argparse
 import re
 from typing import NoReturn
 
+from ..control_protocol import node_table
 from ..control_protocol.client_search import COLUMNS
 from . import alert_commands, client_commands, commands, refused_devices
 from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_commands
@@ -120,7 +121,19 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "The list has what this server heard in the last hour.",
     )
     add("subnets", commands.subnets, "show the use and redundancy of each subnet")
-    add("peers", commands.peers, "list the other servers and their state")
+    peers = add(
+        "peers", commands.peers, "list the other servers, or all nodes of a mesh",
+        "  ddhcpctl peers                            in a mesh, missing nodes come first\n"
+        "  ddhcpctl peers roof                       search by name\n"
+        "  ddhcpctl peers missing                    search by state\n"
+        "  ddhcpctl peers --sort devices --reverse   the busiest node first\n"
+        "Counting devices asks all nodes. --json does so only with TEXT or --sort.",
+    )  # fmt: skip
+    peers.add_argument("search", nargs="?", metavar="TEXT", help="part of a name, address, state or software")
+    peers.add_argument(
+        "--sort", choices=node_table.ORDERS, metavar="COLUMN", help=f"sort by {', '.join(node_table.ORDERS)}"
+    )
+    peers.add_argument("--reverse", action="store_true", help="reverse the order")
     add("stats", commands.stats, "show counters of packets, decisions and drops")
     events = add(
         "events", commands.events, "show recent events",

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, NoReturn, cast
 
 from ..console import output
 from ..console.durations import duration
-from ..control_protocol import commands
+from ..control_protocol import commands, node_table
 from ..control_protocol.protocol import Command, Request
 from .change_report import print_lines
 from .connection import CtlError, find_socket
@@ -27,6 +27,7 @@ from .explanation import explained
 from .lease_commands import (
     classic_leases_error,
     export_leases,
+    query_all_nodes,
     show,
     show_local_leases,
     show_swarm_leases,
@@ -155,10 +156,30 @@ def peers(daemon: Daemon, options: argparse.Namespace) -> Printed:
         table = daemon.classic_blocks()
         show(options, lambda: views.classic_peers(table))
         return {"owners": sorted({row["owner"] for row in table["blocks"]})}
-    show(options, lambda: views.peers(reply["peers"]))
     if reply.get("left_out"):
         print(f"ddhcpctl: {reply['left_out']} more, inactive for longer, are not shown", file=sys.stderr)
+    is_mesh = any("presence" in row for row in reply["peers"])
+    # A script that polls --json must not make all nodes send their leases.
+    if options.search or options.sort or options.reverse or (is_mesh and not options.json):
+        return _nodes(daemon, options)
+    show(options, lambda: views.peers(reply["peers"]))
     return reply
+
+
+def _nodes(daemon: Daemon, options: argparse.Namespace) -> Printed:
+    from . import views
+
+    status = daemon.status()
+    if "mesh" not in status:
+        raise CtlError("searching and sorting servers needs a daemon of version 0.9 or later; restart or upgrade it")
+    family = node_table.counted_family(status)
+    query_all_nodes(daemon, None if family == 4 else family)
+    status = daemon.status()  # the query may have found a node missing
+    reply = daemon.ask(commands.PEERS)
+    rows = node_table.node_rows(status, reply["peers"], daemon.device_counts(family))
+    found = node_table.selected(rows, options.search or "", options.sort or "state", descending=options.reverse)
+    show(options, lambda: views.nodes(found, status))
+    return {**reply, "nodes": found}
 
 
 def stats(daemon: Daemon, options: argparse.Namespace) -> Printed:

@@ -141,6 +141,13 @@ class Daemon:
         pages = self._pages(commands.LEASES, first, everywhere=True, count=True, limit=MAX_PAGE_SIZE)
         return sum(page.get("count", len(page["leases"])) for page in pages)  # older daemons return rows, not a count
 
+    def device_counts(self, family: int) -> list[replies.Leases]:
+        """Fetch the pages of a count of the leases that the last query of all nodes has found."""
+        first = FIRST_CURSORS[family]
+        return list(
+            self._pages(commands.LEASES, first, everywhere=True, count=True, family=family, limit=MAX_PAGE_SIZE)
+        )
+
     def map(self, cells: int) -> replies.Map:
         """Fetch the map of which node owns which part of the pool, in at most ``cells`` cells."""
         return joined_map(list(self._pages(commands.MAP, None, cells=cells)))

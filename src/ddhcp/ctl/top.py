@@ -95,6 +95,8 @@ def _header(status: replies.Status) -> Text:
     pool = "IPv6 only" if views.is_ipv6_only(status) else status["pool"]["network"]
     line.append(f"{who}  {pool}  up {duration(status['uptime_s'])}  ", "default")
     line.append(status["health"], views.HEALTH_STYLES.get(status["health"], ""))
+    if mesh := status.get("mesh"):
+        line.append(f"  {mesh['heard']} of {mesh['nodes']} nodes heard", "default")
     if status["learning"]:
         line.append("  learning", "yellow")
     line.append("   q quits", "dim")

@@ -38,10 +38,11 @@ if TYPE_CHECKING:
 Rows = Iterator[tuple[str, str]]  # of the status: a name and its text
 _INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
 HEALTH_STYLES = {"ok": "bold green", "warning": "bold yellow", "failing": "bold red"}
-REDUNDANCY_STYLES = {"redundant": "green", "single": "yellow", "none": "red"}
+REDUNDANCY_STYLES = {"redundant": "green", "mesh": "green", "single": "yellow", "none": "red"}
 _REDUNDANCY_WORDS = {"single": "with one server", "none": "without a server"}
 STATE_STYLES = {"leased": "green", "ours": "green", "offered": "yellow", "tentative": "yellow", "claiming": "yellow"}
 OUTCOME_STYLES = {"granted": "green", "offered": "green", "refused": "red", "ignored": "red", "waiting": "yellow"}
+_NODE_STYLES = {"missing": "yellow", "gone": "dim"}
 LEVEL_STYLES = {"warning": "yellow", "error": "red", "critical": "red"}
 
 
@@ -57,6 +58,8 @@ def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
 def status(reply: replies.Status, subnets: Sequence[replies.Subnet] = ()) -> RenderableType:
     """Render the whole status, as scripts read it: servers, subnets and leases first, and the protocol last."""
     rows = [*_server_rows(reply), *_subnet_rows(reply, subnets), *_lease_rows(reply), ("", ""), *_detail_rows(reply)]
+    if mesh := reply.get("mesh"):
+        rows.insert(0, ("mesh", mesh["text"]))
     if "devices" in reply:
         rows.insert(0, ("devices", reply["devices"]["text"]))
     return Group(_status_table(reply, rows), *problem_lines(reply["problems"]))
@@ -65,7 +68,10 @@ def status(reply: replies.Status, subnets: Sequence[replies.Subnet] = ()) -> Ren
 def brief_status(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> RenderableType:
     """Render the status for a person: what devices get, one entry for each cause, and then servers and subnets."""
     devices = reply["devices"]
-    lines: list[RenderableType] = [text(devices["text"], HEALTH_STYLES.get(devices["level"], "")), Text("")]
+    lines: list[RenderableType] = [text(devices["text"], HEALTH_STYLES.get(devices["level"], ""))]
+    if mesh := reply.get("mesh"):
+        lines.append(_nodes_heard(mesh))
+    lines.append(Text(""))
     for entry in reply["attention"]:
         lines.append(text(f"{entry['level']}: {entry['title']}", HEALTH_STYLES.get(entry["level"], "")))
         lines += map(text, entry["text"].splitlines())
@@ -74,18 +80,22 @@ def brief_status(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> Re
         lines.append(Text(""))
     failover = reply["failover"]
     rows = [("failover", f"{failover['headline']}. {failover['text']}")]
-    # A row without a name explains a partner's state, which the entries above have done already.
-    rows += [(name, value) for name, value in _server_rows(reply) if name]
+    # A row without a name explains a partner's state, and "missing" names a mesh node. Both stand above already.
+    rows += [(name, value) for name, value in _server_rows(reply) if name and not (mesh and name == "missing")]
     if not is_ipv6_only(reply):
         rows += _titled("subnets", list(map(_brief_usage, subnets)) or [_pool(reply)])
     leased4, leased6 = count_leases(reply)
     leased = f"{count(leased4)} IPv4, {count(leased6)} IPv6" if reply["ipv6"] else count(leased4)
     partners = sum(peer["partner"] for peer in _replica_peers(reply))
     # In a mesh, each server has clients of its own. So it has no partners, but other servers keep copies of its leases.
-    is_mesh = not partners and any(peer["state"] == "up" for peer in _replica_peers(reply))
+    is_mesh = not partners and (bool(mesh) or any(peer["state"] == "up" for peer in _replica_peers(reply)))
     rows.append(("leases", f"{leased} in this server's blocks" if is_mesh else leased))
-    rows += _detail_rows(reply) if is_mesh else [("config", summary(reply["config"]))]
+    rows += _detail_rows(reply) if is_mesh and not mesh else [("config", summary(reply["config"]))]
     return Group(*lines, _status_table(reply, rows))
+
+
+def _nodes_heard(mesh: replies.Mesh) -> Text:
+    return text(mesh["text"], HEALTH_STYLES["warning" if mesh["missing"] else "ok"])
 
 
 def _status_table(reply: replies.Status, rows: Iterable[tuple[str, str]]) -> RenderableType:
@@ -134,10 +144,12 @@ def _partner_rows(peer: replies.ReplicaPeer, *, is_muted: bool) -> Rows:
 def _subnet_rows(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> Rows:
     """Count the subnets by their redundancy, and then give the usage of each."""
     counts = reply.get("subnet_redundancy", {}).items()
-    states = ", ".join(f"{count(number)} {_REDUNDANCY_WORDS.get(state, state)}" for state, number in counts if number)
+    has_partners = any(peer["partner"] for peer in _replica_peers(reply))
+    words = _REDUNDANCY_WORDS | ({"unproven": "served by the mesh"} if reply.get("mesh") and not has_partners else {})
+    states = ", ".join(f"{count(number)} {words.get(state, state)}" for state, number in counts if number)
     # A subnet is "unproven" while nothing has shown that its clients can reach a second server.
     lacks_only_evidence = dict(counts).get("unproven") and not reply.get("subnets_lacking_redundancy")
-    if lacks_only_evidence and any(peer["partner"] for peer in _replica_peers(reply)):
+    if lacks_only_evidence and has_partners:
         states += " (until a client asks, or `ddhcpctl check`)"
     yield from _titled("subnets", filter(None, (states, *map(_usage_line, subnets))))
 
@@ -419,12 +431,17 @@ def _servers(row: replies.SubnetFields) -> str | None:
     return _abbreviate(names, row["redundancy"]["possible"]) or None
 
 
+def redundancy_state(redundancy: replies.SubnetRedundancy) -> str:
+    """Return a subnet's state for people. The JSON calls a mesh "unproven", although there is nothing to prove."""
+    return "mesh" if redundancy.get("mesh") else redundancy["state"]
+
+
 def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[RenderableType]:
     """Say which subnets are redundant, and why the others are not. Those with the same cause share a paragraph."""
     groups: dict[tuple[str, str], list[str]] = {}
     for row in rows:
         if (redundancy := row.get("redundancy")) and redundancy["state"] != "unused":
-            groups.setdefault((redundancy["state"], redundancy["text"]), []).append(row["network"])
+            groups.setdefault((redundancy_state(redundancy), redundancy["text"]), []).append(row["network"])
     for number, ((state, cause), networks) in enumerate(groups.items()):
         line = Text("" if number else "\n")
         line.append(f"{safe(_REDUNDANCY_WORDS.get(state, state))}: ", REDUNDANCY_STYLES.get(state, ""))
@@ -465,6 +482,29 @@ def peers(rows: Sequence[replies.Peer]) -> RenderableType:
             _last_seen(row), text(duration(row["refresh_s"])), text(loss),
         )  # fmt: skip
     return result
+
+
+def nodes(rows: Sequence[replies.MeshNode], status: replies.Status) -> RenderableType:
+    """Render the nodes of a mesh as a table. The summary comes last, where a long table does not push it away."""
+    numbers = ("devices", "pool", "seen", "loss")
+    names = ("name", "state", *numbers, "software", "address")
+    shown = len(names) - (console().width < max(_WIDTHS))
+    result = table(*names[:shown], right=numbers)
+    for row in rows:
+        loss = None if row["loss"] is None else f"{100 * row['loss']:.0f} %"
+        ago = f"over {duration(status['uptime_s'])}" if row["heard_ago_s"] is None else duration(row["heard_ago_s"])
+        seen = "now" if row["state"] == "this node" else f"{ago} ago"
+        figures = (count(row["devices"]), _percent(row["share"]), seen, loss)
+        cells = (row["name"] or row["address"], row["state"], *figures, row["software"], row["address"])
+        result.add_row(*map(text, cells[:shown]), style=_NODE_STYLES.get(row["state"], ""))
+    mesh = status.get("mesh")
+    return Group(result if rows else Text("No node matches.", "dim"), *([Text(""), _nodes_heard(mesh)] if mesh else []))
+
+
+def _percent(share: float | None) -> str | None:
+    if share is None:
+        return None
+    return "<0.01 %" if 0 < share < 0.0001 else f"{100 * share:.2f} %"
 
 
 def _last_seen(row: replies.Peer) -> Text:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from .formatting import Group, RenderableType, Text, count, duration, safe, table, text
-from .views import HEALTH_STYLES, REDUNDANCY_STYLES, problem_lines
+from .views import HEALTH_STYLES, REDUNDANCY_STYLES, problem_lines, redundancy_state
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -40,10 +40,12 @@ def check(reply: replies.Check) -> RenderableType:
 def _subnets(rows: Sequence[replies.CheckedSubnet]) -> RenderableType:
     result = table("subnet", "redundancy", "server", "result")
     for row in rows:
-        state = row["redundancy"]["state"]
+        state = redundancy_state(row["redundancy"])
         subnet_cells = (text(row["network"]), text(state, REDUNDANCY_STYLES.get(state, "")))
         for server in row["redundancy"]["servers"]:
-            result.add_row(*subnet_cells, text(server["name"]), text(_evidence(server)))
+            is_mesh_node = state == "mesh" and server["state"] == "unproven"
+            evidence = "serves its own clients" if is_mesh_node else _evidence(server)
+            result.add_row(*subnet_cells, text(server["name"]), text(evidence))
             subnet_cells = (Text(""), Text(""))  # only a subnet's first row names it
     return result
 

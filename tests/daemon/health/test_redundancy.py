@@ -67,7 +67,7 @@ def test_quiet_healthy_nodes_never_warn(host: Host) -> None:
 def test_status_and_metrics_name_the_missing_peer(host: Host) -> None:
     assert host.ask("status")["redundancy"]["unreplicated"] == 0
     lose_peer(host)
-    assert problem_names(host) == {"peer-missing", "leases-unreplicated"}
+    assert problem_names(host) == {"nodes-missing", "peer-missing", "leases-unreplicated"}
     metrics = host.metrics()
     assert "ddhcp_leases_unreplicated 3.0" in metrics
     assert f'ddhcp_peer_state{{address="{PEER}",peer="Gateway-0101",state="unreachable"}} 1.0' in metrics

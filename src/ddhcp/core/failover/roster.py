@@ -167,6 +167,8 @@ class RosterExchange(Component):
             is_silent = peer is not None and peer.last_sign_at < at - 1 and not self._may_answer(peer)
             if entry.verdict == IS_RETIRED and is_silent:
                 self.retire(entry.node, at, now)
+            elif entry.verdict == IS_RETIRED and peer is None:
+                self._persisted_peers.forget_absent(entry.node)
             elif entry.verdict == IS_DECLARED_DOWN and is_silent and peer is not None:
                 self.declare_down(peer, at, now)
             elif entry.locator != NO_LOCATOR and (peer is None or not peer.is_ddhcp or peer.is_unreachable):

@@ -173,6 +173,12 @@ class Peer:
         return self.gone_at < math.inf
 
     @property
+    def has_served(self) -> bool:
+        """Whether the peer may have had clients, unlike an observer (``-S``). True if it was never heard."""
+        has_subnets = self.served is not None and bool(self.served.spans)
+        return has_subnets or self.refreshes > 0 or self.heard_at == -math.inf
+
+    @property
     def last_sign_at(self) -> float:
         """When the peer was last heard on any link."""
         return max(self.heard_at, self.beacon_at)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
 
@@ -89,6 +89,7 @@ class Inspection(Component):
         self._learning = components.learning
         self._claimer = components.claimer
         self._peer_log = components.peer_log
+        self._absent = components.persisted_peers.absent
         self._arbitration = components.arbitration
         self._orphans = components.orphans
         self._holds = components.own_blocks.holds
@@ -137,7 +138,7 @@ class Inspection(Component):
         else:
             name, node_id = (peer.name, peer.node_id) if peer is not None else ("", b"")
             if not name:
-                return self._introduced.get(address, "")
+                return self._absent[address].name if address in self._absent else self._introduced.get(address, "")
         count = self._peers.count_named(name) + (name == own_name)
         if not name or count == 1:
             return name
@@ -478,6 +479,28 @@ class Inspection(Component):
         """Return the address at which a peer is reached now."""
         return self._context.transport.locator(address)
 
+    def blocks_by_peer(self) -> Counter[NodeIdentity]:
+        """Count the IPv4 blocks that each peer claims. With IPv6, this takes time for each known block."""
+        if not self.slots.is_in_use:
+            return Counter(self._table.claims_of)
+        claimed = (block for block in self._table.known.values() if block.state is BlockState.CLAIMED)
+        return Counter(block.owner_address for block in claimed if not self.slots.is_slot_block(block.index))
+
+    def absent(self, now: float) -> list[PeerView]:
+        """Return the mesh nodes of which only the name is left from before this node's start."""
+        up_s = now - self._context.started_at
+        return [
+            PeerView(
+                row.address, row.node_id, math.inf, True, None, 0, 0, "", name=row.name, state="unheard", silent_s=up_s
+            )
+            for row in self._absent.values()
+            if self._peers.get(row.address) is None
+        ]
+
+    def _is_only_former_owner(self, peer: Peer, now: float) -> bool:
+        """Return whether nothing is known of a peer but an expired claim, which may be months old."""
+        return peer.heard_at == LONG_AGO and peer.claimed_until <= now and not self.name_of(peer.address)
+
     def peers(self, now: float) -> list[PeerView]:
         """Return all known peers, the most recently seen last."""
         return [
@@ -498,6 +521,9 @@ class Inspection(Component):
                 is_running=_state_of(peer, now, has_carrier=self._context.has_carrier, periods=RUNNING_PERIODS) == "up",
                 is_partner=bool(peer.partner_address),
                 incarnation=peer.incarnation,
+                silent_s=now - max(peer.heard_at, self._context.started_at),
+                expected_s=peer.expected_s,
+                has_served=peer.has_served and not self._is_only_former_owner(peer, now),
             )
             for peer in sorted(self._peers, key=lambda peer: peer.heard_at)
             if peer.address not in self._peers.retired

@@ -6,6 +6,9 @@ and all rows are refreshed together.
 The row of a peer that shares leases also says how long that peer has been silent. A failover partner's row has the
 partner's state and its *commit sequence*. That counter grows with the partner's writes, so a lower value later shows
 that its disk was rolled back. A peer that is *retired*, down for good, keeps a minimal row, a *tombstone*.
+
+When the row of a mesh node expires, its name stays for a week, so that the status still misses the node after a
+restart. Such an *absent* node is not restored to the peer table, and affects no decision.
 """
 
 from __future__ import annotations
@@ -32,6 +35,7 @@ MAX_SILENCE_STEP_S = 600.0
 MAX_SEQUENCE_STEP_S = 60.0  # between writes of a partner's commit sequence, while that grows
 MESH_CHECK_S = 60.0  # between comparisons of the mesh nodes' silences with their rows
 MAX_ROWS = 1024  # further peers are not persisted
+ABSENT_KEPT_S = 7 * 86400.0
 
 
 class PersistedPeers(Component):
@@ -47,6 +51,7 @@ class PersistedPeers(Component):
         self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
         self._silences_s: dict[NodeIdentity, float] = {}  # by peer: the stored silence
         self._new: dict[NodeIdentity, None] = {}  # the peers that await their first write, or have other terms
+        self.absent: dict[NodeIdentity, StoredPeer] = {}  # at most MAX_ROWS
         self._save_new_at = math.inf
         self._saved_at = LONG_AGO
         self._save_all_at = LONG_AGO
@@ -71,13 +76,28 @@ class PersistedPeers(Component):
                 return  # a tombstone
         has_expired = row.known_until <= now and not row.partner_address  # a partner's row does not expire
         if (has_expired and not (row.terms and self._are_terms_needed(row.address))) or len(self._rows) >= MAX_ROWS:
-            self._context.effects.append(ForgetPeer(row.address))
+            self._expire(row, now)
             return
         self._rows[row.address] = row.known_until
         self._peers.assume_active(row.address, row.node_id, now)
         peer = self._peers.get(row.address)
         if peer is not None:
             self._restore_state(peer, row, now)
+
+    def _expire(self, row: StoredPeer, now: float) -> None:
+        """Reduce a row that is no longer needed to the node's name, or delete it."""
+        is_recent = now - ABSENT_KEPT_S < row.known_until <= now
+        if not row.name or not is_recent or row.retired_at is not None or len(self.absent) >= MAX_ROWS:
+            self._context.effects.append(ForgetPeer(row.address))
+            return
+        reduced = self.absent[row.address] = StoredPeer(row.address, row.node_id, row.known_until, row.name)
+        if reduced != row:
+            self._context.effects.append(SavePeer(reduced))
+
+    def forget_absent(self, address: NodeIdentity) -> None:
+        """Delete the name of an absent node, if it is stored."""
+        if self.absent.pop(address, None) is not None:
+            self._context.effects.append(ForgetPeer(address))
 
     def _are_terms_needed(self, node: NodeIdentity) -> bool:
         """Return whether a claim or a replica set names a node, so that a wait may depend on its lease times."""
@@ -171,6 +191,7 @@ class PersistedPeers(Component):
     def save_retired(self, address: NodeIdentity) -> None:
         """Reduce a peer's row to the fact that it was retired; delete it if that is no longer remembered."""
         self._rows.pop(address, None)
+        self.absent.pop(address, None)
         self._states.pop(address, None)
         self._silences_s.pop(address, None)
         at = self._peers.retired.get(address)
@@ -223,10 +244,18 @@ class PersistedPeers(Component):
                 self._states.pop(address, None)
                 self._silences_s.pop(address, None)
                 del self._rows[address]
-                if address not in self._peers.retired:
+                peer = self._peers.get(address)
+                if address in self._peers.retired:
+                    continue
+                if peer is not None and peer.has_served:
+                    self._expire(self._row(peer, until, now), now)
+                else:
                     self._context.effects.append(ForgetPeer(address))
             else:
                 self._extend_row(address, now)
+        for row in list(self.absent.values()):
+            if row.known_until + ABSENT_KEPT_S <= now:
+                self.forget_absent(row.address)
 
     @property
     def _silence_s(self) -> int:
@@ -248,6 +277,7 @@ class PersistedPeers(Component):
 
     def _write(self, peer: Peer, until: float, now: float) -> None:
         self._rows[peer.address] = until
+        self.absent.pop(peer.address, None)
         self._silences_s[peer.address] = self._timed_s(peer, now)
         self._states[peer.address] = self._state_of(peer)
         self._context.effects.append(SavePeer(self._row(peer, until, now)))

@@ -127,6 +127,7 @@ class Alerts:
             return
         self._look_at = now + LOOK_EVERY_S
         findings = [*self._health.findings(), *self._partners_down(now)]
+        findings += self._nodes_still_missing(findings)
         changes = self._episodes.observe(findings, self._delay_s, now, time.time())
         for alert in changes.all:
             self._report(alert)
@@ -148,6 +149,12 @@ class Alerts:
             if peer.is_partner and peer.state == "down":
                 text = f"{label(peer)} is down. {FINDINGS['peer-missing'].remedy}"
                 yield finding("peer-missing", text, subjects=[label(peer)])
+
+    def _nodes_still_missing(self, findings: Sequence[Finding]) -> list[Finding]:
+        """Prolong "peer-missing" for each mesh node that stays missing after other nodes have taken its leases over."""
+        missing = {subject for each in findings if each.name == "nodes-missing" for subject in each.subjects}
+        sent = [each for each in self._episodes.ongoing(is_sent=True) if each.name == "peer-missing"]
+        return [finding(each.name, each.text, subjects=[each.subject]) for each in sent if each.subject in missing]
 
     def _report(self, alert: Alert) -> None:
         fields = {

@@ -70,7 +70,7 @@ class ClientList:
     ) -> replies.Leases:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
-        ``count_only``: return only the number of clients, in all and by state, which is ten times faster. ``about``:
+        ``count_only``: return only the number of clients, in all, by state and by node, which is faster. ``about``:
         return only those clients of the page that have this identifier or host name; for IPv6 also this DUID, or an
         address or prefix within their lease. ``up_to``: return only the DHCPv6 leases up to this address, and the
         number of the others as ``left_out``.
@@ -93,7 +93,19 @@ class ClientList:
         if count_only:
             page["count"] = len(shown)
             page["states"] = Counter(_state(chosen[address]) for address in shown)
+            places = Counter(self._place(chosen[address], now) for address in shown)
+            page["by_node"] = {str(address_text(node)): number for node, number in places.items() if node}
         return page
+
+    def _place(self, client: AnyClient, now: float) -> bytes:
+        """Return the node that serves a client; b"" if the lease has ended, or is only known from a replica."""
+        inspect = self._node.inspect
+        if _state(client) != "leased":
+            return b""
+        if isinstance(client, ReportedLease):
+            has_expired = client.at + client.client.left_s <= now  # a silent node's last report is kept
+            return b"" if has_expired else client.client.at or client.source
+        return b"" if inspect.lease(client.address) is None else inspect.place(client.address) or inspect.address
 
     def running(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return the running leases among ``limit`` clients from address ``first``, and the next address."""

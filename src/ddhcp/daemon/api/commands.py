@@ -30,11 +30,12 @@ from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
 from ...settings.addresses import read_ipv4
 from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.mesh_nodes import MeshNodes
 from ..health.status import Health
 from ..health.subnets import subnet_rows
 from ..host_names import HostNames
 from ..logs.recent import RecentEvents
-from ..rows import address_text, block_row, parse_mac, peer_row
+from ..rows import address_text, block_row, parse_mac
 from ..runtime.deferred import Deferred
 from .alert_command import send_test_alert
 from .arguments import (
@@ -49,6 +50,7 @@ from .host import Host
 from .key_command import rotate_key
 from .lease_list import LeaseList
 from .option_commands import OptionCommands
+from .peer_list import list_peers
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -325,21 +327,7 @@ class Api:
         return list_refused(self._node, free, arguments, self._clock())
 
     def _peers(self, arguments: Arguments) -> replies.Peers:
-        limit = arguments["limit"]
-        now = self._clock()
-        is_silent = self.cluster.lease_query.is_silent
-        peers = self._node.inspect.peers(now)
-        newest_first = list(reversed(peers[-limit:]))
-        rows = [peer_row(peer, self._node.inspect.locator(peer.address)) for peer in newest_first]
-        for row, peer in zip(rows, newest_first, strict=True):
-            # A peer that has not answered a lease query may have failed, although it is not overdue yet.
-            if peer.state == "up" and is_silent(peer.address, now - peer.heard_ago_s):
-                row["state"] = "silent"
-            if address := self._node.inspect.client_address(peer.address):
-                row["client_address"] = address
-            if url := self.cluster.evidence.dashboard_of(peer.address):
-                row["dashboard"] = url
-        return {"peers": rows, "left_out": len(peers) - len(rows)}
+        return list_peers(self._node, self.cluster, arguments["limit"], self._clock())
 
     def _events(self, arguments: Arguments) -> replies.Events:
         limit = arguments["limit"]
@@ -473,7 +461,9 @@ class Api:
         return declare_peer_down(self._node, self._feed(arguments), arguments, self.cluster.evidence, self._clock())
 
     def _retire(self, arguments: Arguments) -> replies.Retired:
-        return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, self._clock())
+        now = self._clock()
+        mesh = MeshNodes(self._node, self._node.inspect.peers(now), self.cluster.lease_query, now)
+        return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, now, mesh.missing)
 
     def _rotate_key(self, arguments: Arguments) -> Deferred[replies.KeyRotated]:
         return rotate_key(self._node, self.cluster.rotation, arguments["step"], self._clock())

@@ -11,18 +11,19 @@ the addresses that the node withholds.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from ...console.durations import duration
+from ...console.durations import at_most, duration
 from ...core import Node, dotted
 from ...core.authority.waits import SERVED_ALONE
 from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
 from ...core.inspection.redundancy import UNCONFIRMED
-from ...core.views import ReplicaPeerView
+from ...core.views import PeerView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.evidence import Evidence
+from ..cluster.mesh_nodes import retirable_in_s
 from ..cluster.reports import Absentee
 from ..health.muted import MUTED
 from ..health.occurrences import MAX_NAMED
@@ -57,10 +58,22 @@ def declare_peer_down(
 
 
 def retire_peer(
-    node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, evidence: Evidence, now: float
+    node: Node,
+    feed: Callable[[RetirePeer], None],
+    arguments: Arguments,
+    evidence: Evidence,
+    now: float,
+    missing_nodes: Sequence[PeerView] = (),
 ) -> replies.Retired:
     """Execute ``retire``, also for a server that only the partners know. Raises :class:`RequestError` if it runs."""
-    peer = _require_silent(node, _find_peer(node, arguments, evidence, evidence.absentees(), now))
+    missing = {each.address: each for each in missing_nodes if not each.is_partner}
+    absentees = {address: Absentee(address.hex(), each.name, "") for address, each in missing.items()}
+    peer = _find_peer(node, arguments, evidence, {**absentees, **evidence.absentees()}, now)
+    # A mesh node that shares no leases with this one is not probed, and so stays "up" long after it has gone missing.
+    if peer.state != "up" or peer.address not in missing or node.inspect.is_muted:
+        _require_silent(node, peer)
+    elif left_s := retirable_in_s(missing[peer.address]):
+        raise RequestError(f"not all nodes miss {label(peer)} yet; try again in {at_most(left_s)}", "conflict")
     feed(RetirePeer(peer.address))
     view = node.inspect.redundancy(now)
     text = verdict_text(view, node.subnets.supply.scarce(view.waits, now))

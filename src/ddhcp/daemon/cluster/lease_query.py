@@ -91,6 +91,7 @@ class LeaseQuery:
         self._clients: dict[int, ReportedLease] = {}  # by address
         self._missing: dict[Address, str] = {}
         self._silent: set[Address] = set()  # in the last round
+        self._unanswered_at: dict[Address, float] = {}  # the silent nodes of the last result, which this outlasts
         self._is_truncated = False
 
     @property
@@ -100,8 +101,7 @@ class LeaseQuery:
 
     def is_silent(self, address: Address, heard_at: float) -> bool:
         """Whether a node missed the last lease query and has sent nothing since."""
-        result = self.result
-        return result is not None and result.missing.get(address) == "silent" and heard_at < result.at
+        return heard_at < self._unanswered_at.get(address, -math.inf)
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to send or retry lease queries; infinity if never."""
@@ -207,6 +207,7 @@ class LeaseQuery:
         if not self._has_progressed or self.waiting:
             return
         self.result = self._build_result()
+        self._unanswered_at = dict.fromkeys(self._silent | self._open.keys(), self._began_at)
         self._has_progressed = False
         if not self._open:
             self._clients = {}

@@ -284,7 +284,7 @@ def _peers(
             "(swarm.routed-port)."
         )
         explained = "No other server runs, so there is no failover. Start the server that is off, or add one."
-        yield finding("no-peers", explained if is_peer_off else unexplained, causes=("mesh-split",))
+        yield finding("no-peers", explained if is_peer_off else unexplained, causes=("nodes-missing",))
     yield from _equal_node_ids(node, address, heard)
 
 

@@ -71,8 +71,7 @@ class FailoverVerdict:
             return WARNING, "Degraded", f"Too few copies for {counted(view.unreplicated, 'lease')}."
         up = [peer for peer in view.peers if peer.state == "up"]
         unproven = [each for each in self._used if each.state == UNPROVEN]
-        is_mesh = bool(up) and not any(peer.is_partner for peer in view.peers)
-        if is_mesh and unproven:
+        if any(each.is_mesh for each in unproven):
             return "ok", "Replicated", "All leases are replicated, but clients must roam to reach another server."
         if len(up) < len(view.peers):
             return WARNING, "Degraded", f"{len(up)} of {counted(len(view.peers), 'other server')} up."

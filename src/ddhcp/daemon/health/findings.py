@@ -75,7 +75,7 @@ STATUS_FINDINGS: Final = (
         "Leases are stored on fewer reachable servers than intended (`swarm.replicas`).",
         "Bring back the missing server, or add one.",
         Impact.FAILOVER,
-        follows=(*LOST_CONTACT, *WAITS, "mesh-split"),
+        follows=(*LOST_CONTACT, *WAITS, "nodes-missing"),
     ),
     FindingType(
         "no-peers",
@@ -86,6 +86,16 @@ STATUS_FINDINGS: Final = (
         follows=(*LOST_CONTACT, *WAITS, "leases-unreplicated"),
         is_quiet=True,
         page="how-to/troubleshooting.md#the-servers-do-not-discover-each-other",
+    ),
+    FindingType(
+        "nodes-missing",
+        "Mesh node missing",
+        "A mesh node that ran in the last week is stopped or silent.",
+        "Start that node or repair its link, or retire it if it will stay off.",
+        Impact.FAILOVER,
+        follows=("block-size-differs", "mesh-split"),
+        is_quiet=True,  # every node reports it; only the few with copies of the leases send an alert, "peer-missing"
+        page="how-to/dashboard.md#watch-a-mesh",
     ),
     FindingType(
         "mesh-split",
@@ -230,7 +240,7 @@ STATUS_FINDINGS: Final = (
         "The free addresses of a server that was declared down are not usable yet.",
         "Wait. Unless that server was retired, starting it ends the wait.",
         Impact.NEW_DEVICES,
-        follows=("recovering", "unconfirmed", "block-size-differs", "mesh-split"),
+        follows=("recovering", "unconfirmed", "block-size-differs", "nodes-missing"),
         lacks_remedy=True,
         is_quiet=True,
     ),

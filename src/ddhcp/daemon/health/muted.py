@@ -18,6 +18,7 @@ UNKNOWN_WHILE_MUTED: Final = frozenset(
     {
         "peer-missing",
         "mesh-split",
+        "nodes-missing",
         "peer-partitioned",
         "leases-unreplicated",
         "no-peers",

@@ -220,7 +220,7 @@ def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Fin
             remedies=remedies,
             subjects=map(label, silent),
             impact=Impact.KNOWN_DEVICES if refuses_unknown_leases else None,
-            causes=("mesh-split",),
+            causes=() if latest.is_partner else ("nodes-missing",),
         )
 
 

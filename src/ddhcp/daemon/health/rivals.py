@@ -23,6 +23,7 @@ _ABOUT_ABSENCE = (
     "peer-missing",
     "peer-partitioned",
     "mesh-split",
+    "nodes-missing",
     "no-peers",
     "leases-unreplicated",
     "takeover-pending",

@@ -11,6 +11,7 @@ from ... import __version__, build
 from ...core import Node
 from ...core.views import PeerView
 from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.mesh_nodes import MeshNodes
 from ..cluster.reports import Complaint, LocalSetting
 from ..logs.recent import RecentEvents
 from ..process.open_directories import open_directory_warnings
@@ -117,7 +118,8 @@ class Health:
         found += admitted.findings()
         found += service_findings(node, redundancy, now)
         found += redundancy_findings(node, redundancy, now)
-        found += island_findings(peers, redundancy)
+        mesh = MeshNodes(node, peers, self._cluster.lease_query, now)
+        found += island_findings(mesh)
         ipv6 = None
         if totals.ipv6 is not None:
             from .status6 import ignored_clients, ipv6_status
@@ -187,6 +189,7 @@ class Health:
             },
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
+            "mesh": mesh.as_json(),
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
             "subnet_redundancy": self.subnets.counts(now),
             "stop": stop_safety(node, redundancy, judged),

@@ -114,6 +114,11 @@ class Judgement:
         return SINGLE if self.possible else NONE
 
     @property
+    def is_mesh(self) -> bool:
+        """Whether the subnet is unproven only because each of its servers has clients of its own."""
+        return self.state == UNPROVEN and not self.has_partners
+
+    @property
     def is_at_risk(self) -> bool:
         """Whether the subnet lacks a second ready server because of a lasting fault of a running server."""
         faulty = [x for x in self.servers if x.state in (UNREACHED, SILENT, NOT_SERVING, UNREADY) and not x.is_settling]
@@ -131,7 +136,7 @@ class Judgement:
                 "Leases are renewed, but each server lacks free addresses or lease records. "
                 "`ddhcpctl status` on each shows what it waits for."
             )
-        if self.state == UNPROVEN and not self.has_partners:
+        if self.is_mesh:
             return (
                 f"{counted(self.possible, 'server')} announce it. In a mesh each has its own clients, which keep "
                 "their addresses when they roam."
@@ -155,6 +160,7 @@ class Judgement:
         """Return the subnet's "redundancy" object in the API's format."""
         return {
             "state": self.state,
+            "mesh": self.is_mesh,
             "proven": self.count(PROVEN),
             "possible": self.possible,
             "text": self.text,

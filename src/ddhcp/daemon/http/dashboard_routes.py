@@ -1,8 +1,8 @@
-"""The endpoints that are shaped for the dashboard: devices, and the shared configuration as forms."""
+"""The endpoints that are shaped for the dashboard: devices, nodes, and the shared configuration as forms."""
 
 from __future__ import annotations
 
-from ...control_protocol import replies
+from ...control_protocol import node_table, replies
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT
 from ...control_protocol.json_schema import (
     array,
@@ -19,7 +19,7 @@ from ..api.arguments import MAX_SEARCH
 from ..api.commands import API_VERSION
 from ..api.declarations import LIMIT
 from ..api.forms.fields import FORMS, describe_forms
-from . import devices
+from . import devices, nodes
 from .endpoint import Endpoint, route
 from .queries import Object, Queries
 from .responses import response, response_of, schema_of
@@ -99,6 +99,19 @@ ENDPOINTS = (
             dns_names=array(string(), "Its names that this server publishes"),
         ),
         {"subject": string("IP address, prefix, MAC address, DUID or name", minLength=1, maxLength=MAX_SUBJECT)},
+    ),
+    Endpoint(
+        "GET",
+        "/nodes",
+        nodes.list_nodes,
+        "List the nodes of a mesh, with their devices",
+        response(nodes=array(schema_of(replies.MeshNode)), total=unsigned(), left_out=unsigned()),
+        {
+            "search": string("Parts of a name, address, state or software", maxLength=MAX_SUBJECT, default=""),
+            "sort": string("Sort column", enum=list(node_table.ORDERS), default="state"),
+            "descending": boolean("Reverse the order", default=False),
+            "limit": LIMIT,
+        },
     ),
     Endpoint("GET", "/schema", _schema, "Describe the shared settings as forms", _SCHEMA),
     route("GET", "/config/entries", "config-entries", "Get entries of the shared configuration as text"),

@@ -55,7 +55,7 @@ STATUS_TTL_S = 0.5
 MAP_TTL_S = 2.0
 CLIENTS_TTL_S = 0.3
 MAX_CACHED = 16
-MAX_CACHED_S = 10.0  # older responses are evicted: no TTL is this long, and the list of all devices is large
+MAX_CACHED_S = 10.0  # older responses are evicted unless their TTL is longer; the list of all devices is large
 PEER_POLLS = 3  # requests of up to 1.5 s each that wait for the peers; then a list is returned incomplete
 MAX_STEPS = 4096  # commands per scan: the map of a /8 needs 256, searching a million leases 1000
 ROWS_PER_STEP = 250  # about 2 ms of the main loop
@@ -72,6 +72,7 @@ class Unavailable(Exception):
 
 class _Cached(NamedTuple):
     began_at: float
+    ttl_s: float
     response: asyncio.Future[Any]
 
     def is_fresh(self, now: float, max_age_s: float) -> bool:
@@ -133,12 +134,14 @@ class Queries:
         if entry is not None and entry.is_fresh(now, ttl_s) and not _failed(entry.response):
             shared: asyncio.Future[T] = entry.response
             return await asyncio.shield(shared)  # a caller that disconnects must not cancel the work for the others
-        self._cache = {other: each for other, each in self._cache.items() if each.is_fresh(now, MAX_CACHED_S)}
+        self._cache = {
+            other: each for other, each in self._cache.items() if each.is_fresh(now, max(MAX_CACHED_S, each.ttl_s))
+        }
         while len(self._cache) >= MAX_CACHED:
             self._cache.pop(next(iter(self._cache)))
         future = asyncio.ensure_future(make())
         self._cache.pop(key, None)  # so that the new entry is the last to be evicted
-        self._cache[key] = _Cached(now, future)
+        self._cache[key] = _Cached(now, ttl_s, future)
         return await asyncio.shield(future)
 
     async def status(self) -> replies.Status:
@@ -326,7 +329,7 @@ class Queries:
     ) -> AsyncIterator[Object]:
         """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
         if not quick:
-            await self._ask_peers(family)
+            await self.ask_peers(family)
         after = first or FIRST_CURSORS[family]
         limit = MAX_PAGE if about else ROWS_PER_STEP
         for _ in range(MAX_STEPS):
@@ -338,7 +341,7 @@ class Queries:
                 return
             after = answer["next"]
 
-    async def _ask_peers(self, family: int) -> None:
+    async def ask_peers(self, family: int) -> None:
         """Have the daemon query the peers for their leases, which a request without a cursor does, and wait."""
         for _ in range(PEER_POLLS):
             answer = await self.command(commands.LEASES, everywhere=True, family=family, limit=1)
@@ -364,7 +367,7 @@ class Queries:
     async def leases_at(self, address: str, *, asks_peers: bool) -> list[Object]:
         """Return the first IPv4 lease of any node from an address on."""
         if asks_peers:
-            await self._ask_peers(4)
+            await self.ask_peers(4)
         answer = await self.command(commands.LEASES, everywhere=True, after=address, limit=1)
         return list(map(with_vendor, answer["leases"]))
 

@@ -1,7 +1,7 @@
 // The parts from which pages are built.
 
 import { count, plain } from "./format.js";
-import { href, route } from "./route.js";
+import { href, route, setQuery } from "./route.js";
 import { useMayChange } from "./session.js";
 import { html, shared, useLayoutEffect, useRef } from "./view.js";
 
@@ -41,6 +41,15 @@ export function Button({ run, children, ...attributes }) {
 
 export const Pill = ({ level, children }) => html`<span class="pill" data-level=${level}>${children}</span>`;
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
+
+// The headings of a table that the page's address sorts. `columns`: [title, sort order, class].
+export function SortHeadings({ columns, sort, descending }) {
+  const order = (column) => setQuery({ sort: column, descending: column === sort && !descending ? "true" : "" });
+  return columns.map(([title, column, size]) => html`
+    <th class=${size} aria-sort=${column === sort ? (descending ? "descending" : "ascending") : null}>
+      <button type="button" class="plain" onClick=${() => order(column)}>${title}</button>
+    </th>`);
+}
 
 // Stands for data that has not arrived, and reports a failure to load it.
 export function Loading({ data, error }) {

@@ -19,7 +19,8 @@ const COMMANDS = {
   }),
   retire: (name) => ({
     title: `Retire ${plain(name)}`,
-    help: "For a server that is off and will not return. Its addresses are taken over, and it no longer counts as missing.",
+    help: "For a server that is off and will not return. Its addresses are taken over, and it no longer counts as missing. "
+      + "If it is only cut off and still serves clients, two of them can get the same address.",
     action: "Retire",
     done: `${plain(name)} is retired.`,
     path: `peers/${encodeURIComponent(name)}/retire`,
@@ -48,13 +49,14 @@ const PAGES = [
   [/^reservations-/, href("devices", "", { show: "reserved" }), "Open the reservations"],
   [/^interface-unserved|^relay-/, href("subnets"), "Open the subnets"],
   [/dns-|no-router$|router-outside|router-silent/, href("settings"), "Open the settings"],
-  [/^peer|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
+  [/^peer|^nodes-|^mesh-|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
 ];
 
-export function Remedy({ command, node, values }) {
+export function Remedy({ command, node, values, isSmall }) {
   const { path, ...change } = COMMANDS[command](node, values);
   const atOnce = path && { isImmediate: true, isDestructive: true, request: () => ({ method: "POST", path }) };
   const run = () => openChange({ ...change, ...atOnce });
+  if (isSmall) return html`<${Action} class="small" run=${run} aria-label=${change.title}>${change.action}<//>`;
   return html`<${Action} run=${run}>${change.title}<//>`;
 }
 

@@ -5,7 +5,7 @@ import { checkedFile, Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, duration, INFINITE_S, nodeName, plain, plural, shortList } from "../format.js";
 import { editEntry } from "../forms.js";
-import { Action, Button, Empty, Head, Loading, Panel, Pill, showNotice } from "../parts.js";
+import { Action, Button, Empty, Head, Loading, Panel, Pill, showNotice, SortHeadings } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useEffect, useLayoutEffect, useState } from "../view.js";
 import { deny, deviceName, History, lastSeen, reserve, State } from "./device.js";
@@ -66,6 +66,7 @@ function Row({ device }) {
         <a class="name" href=${href("devices", device.id)}>${deviceName(device)}</a>
         ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
         ${device.maker && html`<p class="quiet small clip narrow">${device.maker}</p>`}
+        ${device.node && status.get().data?.mesh && html`<p class="quiet small clip place">at ${plain(device.node)}</p>`}
         ${refusal && html`<p class="quiet small">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
       </td>
       <td class="addresses mono">
@@ -85,14 +86,10 @@ function Row({ device }) {
 }
 
 function Table({ devices, sort = "address", descending }) {
-  const order = (column) => setQuery({ sort: column, descending: column === sort && !descending ? "true" : "" });
   return html`
     <table id="devices" class="rows devices">
       <thead><tr>
-        ${COLUMNS.map(([title, column, size]) => html`
-          <th class=${size} aria-sort=${column === sort ? (descending ? "descending" : "ascending") : null}>
-            <button type="button" class="plain" onClick=${() => order(column)}>${title}</button>
-          </th>`)}
+        <${SortHeadings} columns=${COLUMNS} sort=${sort} descending=${descending} />
         <th class="wide">State</th><th class="wide"><span class="hidden">Actions</span></th>
       </tr></thead>
       <tbody>${devices.map((device) => html`<${Row} key=${device.id} device=${device} />`)}</tbody>

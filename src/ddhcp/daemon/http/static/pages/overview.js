@@ -8,6 +8,7 @@ import { Problem } from "../remedies.js";
 import { href } from "../route.js";
 import { Sparkline } from "../sparkline.js";
 import { html, shared, useEffect } from "../view.js";
+import { FirstNodes } from "./nodes.js";
 import { leaseCounts } from "./servers.js";
 import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
 
@@ -82,14 +83,14 @@ function Charts({ data }) {
     </div>`;
 }
 
-export function Overview() {
+export function Overview({ query }) {
   const current = status.use();
   const { isRunning, answer, at, further = [], basis } = check.use();
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
   const silent = { devices: { text: "This server is not responding." }, failover: { headline: "Unknown" } };
-  const { devices = { text: "…" }, failover = {}, stop } = current.error ? silent : current.data ?? {};
+  const { devices = { text: "…" }, failover = {}, stop, mesh } = current.error ? silent : current.data ?? {};
   const problems = current.data?.attention ?? [];
   const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
   const findings = isOutdated ? [] : further;
@@ -103,6 +104,7 @@ export function Overview() {
     <//>
     <section class="panel service" data-level=${devices.level} aria-label="Service">
       <p id="service" role="status">${plain(devices.text)}</p>
+      ${mesh && html`<p id="mesh" role="status" data-level=${mesh.missing.length ? "warning" : "ok"}>${plain(mesh.text)}</p>`}
     </section>
     <section class="panel verdict" data-level=${failover.level} aria-label="Redundancy">
       <p id="verdict" role="status">${failover.headline}</p>
@@ -112,6 +114,7 @@ export function Overview() {
     </section>
     <${Problems} id="problems" title="Needs attention" problems=${problems} networks=${networks} />
     <${Problems} id="findings" title="Also found by the last check" problems=${findings} networks=${networks} />
+    ${mesh && html`<${FirstNodes} query=${query} />`}
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
       ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
     <//>

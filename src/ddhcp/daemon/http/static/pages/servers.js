@@ -6,6 +6,7 @@ import { Empty, Head, Loading, Panel, Pill, Prose } from "../parts.js";
 import { Remedy } from "../remedies.js";
 import { useMayChange } from "../session.js";
 import { html } from "../view.js";
+import { AllNodes } from "./nodes.js";
 
 export const TABS = [["servers", "Servers"], ["blocks", "Blocks"], ["events", "Events"]];
 const MAX_SHOWN = 200;
@@ -66,22 +67,32 @@ function AddServer({ hasKey }) {
     <//>`;
 }
 
-export function Servers() {
-  const { data } = status.use();
+// In a mesh, the table has all nodes, and this list only the failover partners.
+function ServerList({ data }) {
   const loaded = useData(`peers?limit=${MAX_SHOWN}`);
-  const failover = new Map(data?.redundancy.peers.map((peer) => [peer.address, peer]));
+  const failover = new Map(data.redundancy.peers.map((peer) => [peer.address, peer]));
   const peers = [...new Map([...failover, ...(loaded.data?.peers ?? []).map((peer) => [peer.address, peer])]).values()];
   peers.sort((a, b) => failover.has(b.address) - failover.has(a.address) || nodeName(a).localeCompare(nodeName(b)));
+  const shown = peers.filter((peer) => !data.mesh || failover.get(peer.address)?.partner);
   return html`
-    <${Head} title="Servers" tabs=${TABS} />
     <${Panel}>
       <ul id="servers" class="entries">
-        ${data && html`<${ThisServer} ...${data} />`}
-        ${peers.map((peer) => html`<${Peer} key=${peer.address} peer=${peer} failover=${failover.get(peer.address)} isStoreFailing=${Boolean(data?.store_error)} />`)}
+        <${ThisServer} ...${data} />
+        ${shown.map((peer) => html`<${Peer} key=${peer.address} peer=${peer} failover=${failover.get(peer.address)} isStoreFailing=${Boolean(data.store_error)} />`)}
       </ul>
       <${Loading} ...${loaded} />
-      ${loaded.data?.left_out > 0 && html`<${Empty}>${count(loaded.data.left_out)} more are not shown.<//>`}
-      ${data?.registry && html`<p class="quiet">etcd is ${data.registry.is_away ? "unreachable" : "up"}.</p>`}
-    <//>
+      ${!data.mesh && loaded.data?.left_out > 0 && html`<${Empty}>${count(loaded.data.left_out)} more are not shown.<//>`}
+      ${data.registry && html`<p class="quiet">etcd is ${data.registry.is_away ? "unreachable" : "up"}.</p>`}
+    <//>`;
+}
+
+export function Servers({ query }) {
+  const { data, error } = status.use();
+  const hasList = data && (!data.mesh || data.redundancy.peers.some((peer) => peer.partner));
+  return html`
+    <${Head} title="Servers" note=${data?.mesh && plain(data.mesh.text)} tabs=${TABS} />
+    ${!data && html`<${Loading} error=${error} />`}
+    ${hasList && html`<${ServerList} data=${data} />`}
+    ${data?.mesh && html`<${AllNodes} query=${query} />`}
     ${data && html`<${AddServer} hasKey=${Boolean(data.key)} />`}`;
 }

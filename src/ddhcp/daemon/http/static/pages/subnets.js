@@ -13,7 +13,7 @@ const FOLLOWED = "subnet ::/64";
 // By state, most urgent first: [level, text].
 const REDUNDANCY = {
   none: ["failing", "No server"], single: ["warning", "One server"], unproven: [null, "Unproven"],
-  redundant: ["ok", "Redundant"], unused: [null, "Unused"],
+  redundant: ["ok", "Redundant"], mesh: ["ok", "Mesh"], unused: [null, "Unused"],
 };
 // By state: [level, meaning].
 const SERVER_STATES = {
@@ -39,8 +39,8 @@ export function byUrgency(subnets) {
   return subnets.toSorted((a, b) => rank(a) - rank(b) || fullness(b) - fullness(a));
 }
 
-function Redundancy({ state }) {
-  const [level, text] = REDUNDANCY[state] ?? [null, state];
+function Redundancy({ state, mesh }) {
+  const [level, text] = REDUNDANCY[mesh ? "mesh" : state] ?? [null, state];
   return html`<${Pill} level=${level}>${text}<//>`;
 }
 
@@ -109,7 +109,9 @@ const InForce = ({ subnet }) => html`
   <${Panel} title="Servers" tools=${html`<${Redundancy} ...${subnet.redundancy} />`}>
     ${subnet.redundancy.text && html`
       <p><${Prose} text=${subnet.redundancy.text} /></p>`}
-    <ul class="entries">${subnet.redundancy.servers.map(ServerEvidence)}</ul>
+    ${subnet.redundancy.mesh
+      ? html`<a href=${href("servers")}>Show the nodes</a>`
+      : html`<ul class="entries">${subnet.redundancy.servers.map(ServerEvidence)}</ul>`}
   <//>
   <${Panel} title="What clients get" tools=${html`<a href=${href("devices", "", { subnet: subnet.network })}>Show devices</a>`}>
     <${Usage} of=${subnet} name=${subnet.network} />

@@ -1,0 +1,43 @@
+"""Answer the command ``peers`` from what this node has heard, without asking any peer."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...core import Node
+from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.mesh_nodes import MeshNodes, retirable_in_s
+from ..rows import peer_row
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+
+def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -> replies.Peers:
+    """Return up to ``limit`` peers, the most recently heard first."""
+    inspect = node.inspect
+    peers = inspect.peers(now)
+    mesh = MeshNodes(node, peers, cluster.lease_query, now)
+    if mesh.members:
+        peers = [*inspect.absent(now), *peers]
+    members = {peer.address for peer in mesh.members}
+    missing = {peer.address for peer in mesh.missing}
+    blocks = inspect.blocks_by_peer()
+    rows = []
+    for peer in reversed(peers[-limit:]):
+        row = peer_row(peer, inspect.locator(peer.address))
+        row["blocks"] = blocks[peer.address]
+        # A peer that has not answered a lease query may have failed, although it is not overdue yet.
+        if peer.state == "up" and cluster.lease_query.is_silent(peer.address, now - peer.heard_ago_s):
+            row["state"] = "silent"
+        if peer.address in members:
+            row["presence"] = "missing" if peer.address in missing or peer.state == "unheard" else "heard"
+            row["can_retire"] = peer.address in missing and not retirable_in_s(peer)
+        elif members:
+            row["presence"] = "heard" if peer.state == "up" else "gone"
+        if address := inspect.client_address(peer.address):
+            row["client_address"] = address
+        if url := cluster.evidence.dashboard_of(peer.address):
+            row["dashboard"] = url
+        rows.append(row)
+    return {"peers": rows, "left_out": len(peers) - len(rows)}

@@ -1,0 +1,82 @@
+"""Decide which nodes belong to a mesh, and which of them are missing. This is for operators only, and sends nothing.
+
+A mesh has no list of members, so every node that has served clients counts, until it is retired or has been silent for
+a week. Failover partners alone are no mesh. Neither are sites with etcd, which need not hear each other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from ...core import Node
+from ...core.identity.peer import address_text
+from ...core.membership.discovery import ANSWERED_WITHIN_S
+from ...core.membership.persisted_peers import ABSENT_KEPT_S
+from ...core.state.peers import MISSING_AFTER
+from ...core.views import PeerView
+from .lease_query import LeaseQuery
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+MAX_NAMED: Final = 8  # missing nodes in the status
+
+
+class MeshNodes:
+    """The other nodes of this node's mesh, by its ``peers`` and their answers to the last lease ``query``.
+
+    ``members``: empty if this node is in no mesh. ``missing``: the most recent loss comes first. ``is_split``: several
+    nodes are out of reach, and they are half of the mesh or more.
+    """
+
+    def __init__(self, node: Node, peers: Sequence[PeerView], query: LeaseQuery, now: float) -> None:
+        recent = [x for x in (*peers, *node.inspect.absent(now)) if x.has_served and x.silent_s < ABSENT_KEPT_S]
+        others = [x for x in recent if not x.is_partner]
+        if len(others) < len(recent):  # a server that replaces a partner learns of its predecessor, and never hears it
+            others = [x for x in others if x.state != "unheard"]
+        self.members = recent if others and node.inspect.registry(now) is None else []
+        lost = [x for x in self.members if _is_lost(x) or query.is_silent(x.address, now - x.heard_ago_s)]
+        # Half of the mesh is not late by chance, so a split is reported sooner than a single node.
+        late = {x.address: x for x in (*lost, *filter(_is_late, self.members))}
+        running = [x for x in self.members if not x.is_partner and x.state != "stopped"]
+        out_of_reach = sum(x.address in late for x in running)
+        self.is_split = out_of_reach > max(1, len(running) - out_of_reach)
+        self.missing = sorted(late.values() if self.is_split else lost, key=lambda x: (x.heard_ago_s, x.name))
+
+    def as_json(self) -> replies.Mesh | None:
+        """Return the status's "mesh" object, whose counts include this node."""
+        if not self.members:
+            return None
+        nodes = len(self.members) + 1
+        unheard = {x.address for x in self.members if x.state == "unheard"}  # not missing yet, just after a start
+        heard = nodes - len(unheard.union(x.address for x in self.missing))
+        names = sorted(map(peer_label, self.missing[:MAX_NAMED]))
+        text = f"{heard:,} of {nodes:,} nodes heard."
+        if names:
+            more = len(self.missing) - len(names)
+            text += f" Missing: {', '.join(names)}{f' and {more:,} more' if more else ''}."
+        return {"nodes": nodes, "heard": heard, "missing": names, "text": text}
+
+
+def peer_label(peer: PeerView) -> str:
+    """Return a peer's name, or else its address."""
+    return peer.name or address_text(peer.address)
+
+
+def retirable_in_s(peer: PeerView) -> float:
+    """Return the time until a missing node can be retired. Its replicas ignore that until they have missed it too."""
+    if peer.state in ("stopped", "unheard"):
+        return 0.0
+    return max(0.0, MISSING_AFTER * peer.expected_s - peer.heard_ago_s)
+
+
+def _is_lost(peer: PeerView) -> bool:
+    """Return whether lost multicasts cannot explain a peer's silence. A large radio mesh always loses some."""
+    if peer.state == "unheard":
+        return peer.silent_s > ANSWERED_WITHIN_S
+    return not peer.is_running
+
+
+def _is_late(peer: PeerView) -> bool:
+    return peer.state == "silent" and peer.heard_ago_s > MISSING_AFTER * (peer.refresh_s or 0)

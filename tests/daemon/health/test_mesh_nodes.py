@@ -1,0 +1,244 @@
+"""What an operator sees of a mesh: how many nodes are heard, which are missing, and the table of nodes."""
+
+from __future__ import annotations
+
+import json
+import logging
+import re
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.control_protocol import node_table
+from ddhcp.core import events as e
+from ddhcp.core.membership import persisted_peers
+from ddhcp.ctl.main import main as ddhcpctl
+from ddhcp.daemon.alerts import service
+from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.cluster import mesh_nodes
+from ddhcp.daemon.logs.event_log import EventLog
+from ddhcp.daemon.runtime.deferred import settled
+from ddhcp.settings import parse
+from ddhcp.sim.disk import Disk
+from ddhcp.swarm import SwarmCodec
+from support.api_host import CLASSIC, CONFIG, POOL, Host, lease, problem_names
+from support.cluster import KEYED, VirtualCluster, command, pass_time
+from support.ctl_daemon import Daemon
+from support.virtual_swarm import VirtualSwarm
+
+NAMES = ("hall", "cafe", "roof-10", "roof-2", "mill")
+MILL = 4
+WITHOUT_MILL = "4 of 5 nodes heard. Missing: mill."
+
+
+class Mesh(VirtualCluster):
+    def __init__(self, config=CONFIG):
+        self.swarm = VirtualSwarm(len(NAMES), config)
+        self.hosts = [Host(self.swarm, number) for number in range(len(NAMES))]
+        self.swarm.on_memo = lambda node, effect: self.hosts[node].api.cluster.receive(effect, self.swarm.now)
+        for number, name in enumerate(NAMES):
+            self.swarm.feed(number, e.Reconfigure(replace(config, name=name)))
+        self.swarm.run_for(40)
+
+    def kill_mill(self):
+        self.swarm.stopped.add(MILL)
+        self.swarm.cut = lambda sender, receiver: sender in self.swarm.stopped  # its daemon's timers still run
+
+    def restart(self, number, disk=None):
+        config = self.swarm.nodes[number].config
+        self.swarm.restart(number, disk)
+        self.swarm.feed(number, e.Reconfigure(config))
+        self.hosts[number] = Host(self.swarm, number)
+        self.swarm.run_for(30)
+
+    def views(self, nodes=range(MILL)):
+        statuses = [self.hosts[number].status() for number in nodes]
+        return {(status["mesh"]["text"], status["health"]) for status in statuses}
+
+    def table(self, search="", sort="state", *, descending=False):
+        host = self.hosts[0]
+        while (counts := command(self, host, "leases", everywhere=True, count=True))["nodes"]["waiting"]:
+            pass
+        rows = node_table.node_rows(host.status(), host.ask("peers")["peers"], [counts])
+        found = node_table.selected(rows, search, sort, descending=descending)
+        return {row["name"] or row["address"]: row for row in found}
+
+
+@pytest.mark.parametrize("config", [CONFIG, KEYED], ids=["open", "keyed"])
+def test_the_table_counts_a_roamed_device_where_it_is_and_sorts_and_filters(config):
+    mesh = Mesh(config)
+    addresses = [lease(mesh.swarm, node, number) for number, node in enumerate((0, 0, 1, 1, 2))]
+    mesh.move(addresses[0], 0, 2)
+    mesh.move(addresses[2], 2, 2)
+    assert mesh.views() == {("5 of 5 nodes heard.", "ok")}
+    table = mesh.table(sort="devices", descending=True)
+    devices = [(name, row["devices"]) for name, row in table.items()]
+    assert devices == [("roof-10", 3), ("cafe", 1), ("hall", 1), ("mill", 0), ("roof-2", 0)]
+    for name, node in zip(NAMES, mesh.swarm.nodes, strict=True):
+        assert table[name]["share"] == pytest.approx(len(node.own_blocks(mesh.swarm.now)) / POOL.block_count, rel=0.01)
+    assert list(mesh.table("ROOF heard", "name")) == ["roof-2", "roof-10"]
+    assert mesh.hosts[0].ask("subnets")["subnets"][0]["redundancy"]["mesh"]
+
+
+@pytest.fixture
+def ctl(tmp_path, capsys):
+    def run(mesh, *arguments):
+        def answer(request):
+            asked = dict(request.arguments)
+            return json.dumps(command(mesh, mesh.hosts[0], asked.pop("command"), **asked)).encode()
+
+        with closing(Daemon(tmp_path / "s", answer)) as daemon:
+            ddhcpctl(["-C", str(daemon.path), *arguments])
+        daemon.path.unlink()
+        return capsys.readouterr().out
+
+    return run
+
+
+def test_ddhcpctl_calls_no_node_unproven_and_lists_a_dead_one_first(ctl):
+    mesh = Mesh()
+    lease(mesh.swarm, 1, 1)
+    for name in ("status", "subnets"):
+        shown = ctl(mesh, name)
+        assert "mesh" in shown
+        assert "unproven" not in shown
+    mesh.kill_mill()
+    lines = ctl(mesh, "peers").splitlines()
+    assert [line.split()[0] for line in lines[1:6]] == ["mill", "hall", "cafe", "roof-2", "roof-10"]
+    assert re.match(r"cafe +heard +1 +[0-9.]+ % +\d+s ago", lines[3])
+    assert WITHOUT_MILL in ctl(mesh, "status")
+    assert [row["name"] for row in json.loads(ctl(mesh, "peers", "missing", "--json"))["nodes"]] == ["mill"]
+
+
+@pytest.mark.slow
+def test_the_alert_about_a_dead_node_ends_only_with_its_return(tmp_path, monkeypatch):
+    mesh = Mesh()
+    lease(mesh.swarm, MILL, 1)
+    mesh.swarm.run_for(5)
+    host = next(x for x in mesh.hosts if "mill" in [peer["name"] for peer in x.status()["redundancy"]["peers"]])
+    titles = []
+    monkeypatch.setattr(service, "deliver", lambda jobs: [titles.append(message.title) or "" for _, message in jobs])
+    urls = tmp_path / "urls"
+    urls.touch(0o600)
+    urls.write_text("json://127.0.0.1/alerts")
+    log = EventLog(logging.NullHandler(), logging.INFO)
+    alerts = service.Alerts(
+        host.node, host.api.health, log, None, lambda work: settled(work()), None, lambda: mesh.swarm.now
+    )
+    alerts.configure(parse(f'alerts.url-file = "{urls}"'.encode(), "mesh.toml"))
+
+    def wait(seconds):
+        for _ in range(seconds // 20):
+            mesh.swarm.run_for(20)
+            alerts.run(mesh.swarm.now)
+        return ["Resolved" in title for title in titles]
+
+    mesh.kill_mill()
+    assert wait(3000) == [False]
+    assert "peer-missing" not in problem_names(host)
+    mesh.restart(MILL)
+    assert wait(200) == [False, True]
+
+
+def test_commands_that_scripts_poll_send_nothing(ctl):
+    mesh = Mesh(KEYED)
+    memos = []
+    mesh.swarm.on_memo = lambda node, effect: memos.append(effect)
+    assert json.loads(ctl(mesh, "status", "--json"))["mesh"]["heard"] == 5
+    assert len(json.loads(ctl(mesh, "peers", "--json"))["peers"]) == 4
+    mesh.swarm.run_for(5)
+    assert memos == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("retiring", [0, 1], ids=["at-the-restarted-node", "at-another"])
+def test_a_dead_node_stays_missing_through_restarts_until_it_is_retired(retiring):
+    mesh = Mesh()
+    lease(mesh.swarm, MILL, 1)
+    mesh.kill_mill()
+    for seconds in (750, 4000, 10):
+        mesh.swarm.run_for(seconds)
+        assert mesh.views() == {(WITHOUT_MILL, "warning")}
+        mesh.restart(0)
+        assert mesh.views() == {(WITHOUT_MILL, "warning")}
+    assert [row["can_retire"] for row in mesh.table("missing").values()] == [True]
+    (entry,) = mesh.hosts[retiring].status()["attention"]
+    assert entry["remedies"] == [{"command": "retire", "node": "mill"}]
+    mesh.hosts[retiring].ask("retire", node="mill")
+    mesh.swarm.run_for(20)
+    assert mesh.views() == {("4 of 4 nodes heard.", "ok")}
+    mesh.swarm.run_for(CONFIG.lead_time_s)  # a restart within the wait after a retirement would report that wait
+    mesh.restart(0)
+    assert mesh.views() == {("4 of 4 nodes heard.", "ok")}
+    mesh.restart(MILL)
+    assert {text for text, _ in mesh.views()} == {"5 of 5 nodes heard."}
+
+
+@pytest.mark.slow
+@pytest.mark.interpreted
+def test_a_dead_node_is_forgotten_in_the_end(monkeypatch):
+    for module in (persisted_peers, mesh_nodes):
+        monkeypatch.setattr(module, "ABSENT_KEPT_S", 3000.0)
+    mesh = Mesh()
+    mesh.kill_mill()
+    mesh.swarm.run_for(6000)
+    mesh.restart(1)
+    assert mesh.views() == {("4 of 4 nodes heard.", "ok")}
+    assert list(mesh.table("gone")) == ["mill"]
+
+
+def test_the_table_finds_a_dead_node_at_once_but_retiring_waits_until_all_miss_it():
+    mesh = Mesh()
+    mesh.kill_mill()
+    name, row = next(iter(mesh.table().items()))
+    assert (name, row["state"], row["devices"], row["can_retire"]) == ("mill", "missing", None, False)
+    with pytest.raises(RequestError, match="try again in"):
+        mesh.hosts[0].ask("retire", node="mill")
+    while not mesh.hosts[0].status()["attention"][0]["remedies"]:
+        assert mesh.views([0]) == {(WITHOUT_MILL, "warning")}
+        pass_time(mesh, 10)
+    mesh.hosts[0].ask("retire", node="mill")
+    mesh.swarm.run_for(20)
+    assert {text for text, _ in mesh.views()} == {"4 of 4 nodes heard."}
+
+
+def test_a_stopped_node_is_missing_until_it_returns_even_without_its_store():
+    mesh = Mesh()
+    mesh.swarm.feed(MILL, e.Stop())
+    mesh.swarm.run_for(5)
+    assert mesh.views() == {(WITHOUT_MILL, "warning")}
+    mesh.restart(MILL, Disk())
+    assert mesh.views() == {("5 of 5 nodes heard.", "ok")}
+
+
+def test_both_sides_of_a_split_name_the_other_and_offer_no_retirement():
+    mesh = Mesh()
+    mesh.swarm.cut = lambda sender, receiver: (sender < 2) != (receiver < 2)
+    mesh.swarm.run_for(600)
+    assert mesh.views([0, 1]) == {("2 of 5 nodes heard. Missing: mill, roof-10, roof-2.", "warning")}
+    assert mesh.views([2, 3, 4]) == {("3 of 5 nodes heard. Missing: cafe, hall.", "warning")}
+    for number, cause in ((0, "mesh-split"), (2, "nodes-missing")):
+        assert [(x["name"], x["remedies"]) for x in mesh.hosts[number].status()["attention"]] == [(cause, [])]
+    mesh.swarm.cut = lambda sender, receiver: False
+    mesh.swarm.run_for(240)
+    assert mesh.views() == {("5 of 5 nodes heard.", "ok")}
+
+
+def test_a_classic_node_counts_may_lose_an_announcement_and_can_be_retired():
+    mesh = Mesh()
+    host = mesh.hosts[0]
+    codec = SwarmCodec(bytes(range(8)), POOL.prefix, POOL.prefix_len, POOL.block_size)
+    taken = {index for node in mesh.swarm.nodes for index in node.own_blocks(mesh.swarm.now)}
+    claim = codec.update_claim([(max(set(range(POOL.block_count - 1)) - taken), 60)])
+    mesh.swarm.feed(0, e.SwarmReceived(claim, CLASSIC, True))
+    row = mesh.table()["fe80::99"]
+    assert (row["state"], row["devices"], row["addresses"]) == ("heard", None, POOL.block_size)
+    while "silent" not in {peer["state"] for peer in host.ask("peers")["peers"]}:
+        mesh.swarm.run_for(5)
+    assert host.status()["mesh"]["text"] == "6 of 6 nodes heard."
+    mesh.swarm.run_for(180)
+    assert host.status()["mesh"]["missing"] == ["fe80::99"]
+    host.ask("retire", node="fe80::99")
+    mesh.swarm.run_for(20)
+    assert "nodes-missing" not in problem_names(host)
