@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import importlib
 import inspect
+import json
 import shutil
 import sqlite3
 from collections.abc import Iterator
@@ -265,8 +266,9 @@ def test_a_database_of_the_sixth_release_loads_completely(dump: str, tmp_path: P
 
 
 @pytest.mark.parametrize("dump", ["store.sql", "store-stopped.sql", "store-partner-down.sql"])
-def test_a_database_of_the_seventh_release_loads_with_its_ledger(dump: str, tmp_path: Path) -> None:
-    path = restore(f"4ae3c7fc/{dump}", tmp_path)
+@pytest.mark.parametrize("release", ["4ae3c7fc", "111b5618"])
+def test_a_database_of_format_11_loads_with_its_ledger(release: str, dump: str, tmp_path: Path) -> None:
+    path = restore(f"{release}/{dump}", tmp_path)
     with closing(sqlite3.connect(path)) as db:
         rows = db.execute("select address, identity, hostname, stamp, peer_stamps from lease").fetchall()
     for _ in ("migrate", "reopen"):
@@ -281,13 +283,14 @@ def test_a_database_of_the_seventh_release_loads_with_its_ledger(dump: str, tmp_
         assert (partner.loss is not None) == (dump == "store-partner-down.sql")
 
 
-def test_a_backup_of_format_1_unpacks_completely(tmp_path: Path) -> None:
+@pytest.mark.parametrize("release", ["4ae3c7fc", "111b5618"])
+def test_a_backup_of_format_1_unpacks_completely(release: str, tmp_path: Path) -> None:
     """The backup was made after a rotation, whose former key is recorded too."""
-    assert backup_file.unpack(PROMISES / "4ae3c7fc/backup.tar.gz", tmp_path).server == "attic"
+    assert backup_file.unpack(PROMISES / release / "backup.tar.gz", tmp_path).server == "attic"
     assert {path.suffix for path in tmp_path.glob("secret.*")} == {".key", ".notify", ".replaced-keys", ".token"}
     with closing(SqliteStore(tmp_path / "leases.sqlite", Pool(0xC0A80100, 24, 32))) as store:
         assert sum(x.state == "leased" for x in store.load().leases) == 51
-    former, signs = FormerKey(PROMISES / "4ae3c7fc/store").read()
+    former, signs = FormerKey(PROMISES / release / "store").read()
     assert signs
     assert (tmp_path / "secret.replaced-keys").read_text().split() == [former.key_id.hex()]
 
@@ -298,6 +301,16 @@ def test_the_file_of_known_devices_loads_completely() -> None:
     assert (waiting[0].id, waiting[0].address) == ("4E:33:09:D8:0C:FE", "192.168.1.132")
 
 
+def test_the_small_files_of_the_eighth_release_load_completely() -> None:
+    devices, names, alerts = (PROMISES / f"111b5618/store.{kind}" for kind in ("devices", "names", "alerts"))
+    assert sum(map(len, known_devices.load(devices))) == len(devices.read_text().splitlines())
+    assert len(FirstUseTimes(names.read_text())) == len(
+        {tuple(x.split(" ")[:3]) for x in names.read_text().splitlines()}
+    )
+    stored = json.loads(alerts.read_text())
+    assert sum(map(len, saved_state.load(alerts).values())) == sum(map(len, stored.values())) > 0
+
+
 def test_appended_name_holders_load_completely() -> None:
     text = (PROMISES / "4ae3c7fc/store.names").read_text()
     holders = FirstUseTimes(text)
@@ -305,7 +318,7 @@ def test_appended_name_holders_load_completely() -> None:
     assert holders.record("laptop", ("02005e100002", ""), 1799000000000) == 1798635822619
 
 
-@pytest.mark.parametrize("release", ["32aa08c1", "4ae3c7fc"])
+@pytest.mark.parametrize("release", ["32aa08c1", "4ae3c7fc", "111b5618"])
 def test_the_shared_configuration_of_the_lived_in_pair_loads_completely(release: str, tmp_path: Path) -> None:
     shutil.copy(PROMISES / release / "store.config", tmp_path)
     effective = unstarted_manager(store=tmp_path / "store").effective

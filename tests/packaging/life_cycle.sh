@@ -92,7 +92,6 @@ ddhcpctl config set peer-down-after=never
 PHONE=$(address_of 03)
 grep ^ip= <<<"$PHONE" >>/root/leased
 outside ip link set 2-eth0 nomaster
-sed -i s/0.0.0.0%eth0:1053/192.168.1.2:1053/ /etc/ddhcp/lan.toml  # as the manual says
 sh -ec "$DOWNGRADE"
 sh -ec "$RESTART"
 reports env "s['version'] == '$LAST_RELEASE'"
@@ -100,9 +99,6 @@ reports env "s['version'] == '$LAST_RELEASE'"
 address_of 02 | grep "^ip='192.168.1.9'"
 ddhcpctl config show --effective | grep 'peer-down-after = "never"'
 outside ip link set 2-eth0 master eth0
-# This server still waits after its new disk, so it borrows addresses. Version 0.7 asks no partner whose claims it has
-# missed at its start.
-sh -ec "$RESTART"
 eventually has_partner env
 serves_alone 2
 serves_alone 3

@@ -71,6 +71,9 @@ def record_stores(site: LivedInSite, target: Path) -> None:
     store = store_of(attic)
     alerts = Path(f"{store}.alerts")
     wait_until(lambda: alerts.exists() and "cellar" in alerts.read_text(), TIMEOUT_S, "an alert", 1)
+    wait_until(
+        lambda: attic.json("ddhcpctl status")["redundancy"]["peers"][0]["state"] != "up", TIMEOUT_S, "silence", 1
+    )
     attic.run("ddhcpctl peer-down cellar")
     site.residents.move_in([newcomer(0)])
     print(attic.run("ddhcpctl status").stdout)

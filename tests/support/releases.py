@@ -17,6 +17,7 @@ COMMITS = {
     "0.5.0": "e2968623",
     "0.6.0": "32aa08c1",
     "0.7.0": "4ae3c7fc",
+    "0.8.0": "111b5618",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
