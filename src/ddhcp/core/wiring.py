@@ -353,10 +353,6 @@ class Components(State):
         self.node_addresses.refresh(now)
         if self.context.served:
             self.times.note_serving(now)
-        if not self.ledger.own.terms.is_settled():
-            # Only the replicas remember a long lease if the ACK that shortens it is lost. A queued renewal is read when
-            # it is sent, so it must leave before the client's next one.
-            self.channels.flush(now)
         for peer in self.times.mesh.awaited():
             self.channels.probe(peer, now)
 

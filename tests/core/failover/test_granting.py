@@ -202,11 +202,12 @@ def test_the_generation_grows_by_two_for_another_key_and_by_one_for_other_hardwa
     assert [call[2] for _, call in lan.hooks if call[0] == "release"] == [mac(1).hex(":")]
 
 
-@pytest.mark.parametrize(("after_s", "left_s"), [(1, LEASE_S), (20, 600)])
-def test_a_retransmitted_request_does_not_shorten_what_the_first_ack_has_granted(after_s: int, left_s: int) -> None:
+@pytest.mark.parametrize(("after_s", "left_s"), [(1, LEASE_S), (20, LEASE_S - 20), (300, 600), (900, LEASE_S - 900)])
+def test_only_a_timely_renewal_of_a_shorter_lease_ends_the_former_one(after_s: int, left_s: int) -> None:
     lan = VirtualLan(1)
     lan.arrive(1)
     lan.set_lease_time(600)
+    assert lan.renew([1]) == {600}
     lan.run_for(after_s)
     assert lan.renew([1]) == {600}
     assert lan.nodes[0].inspect.record(lan.held[1]).expires_at - lan.now == pytest.approx(left_s, abs=5)

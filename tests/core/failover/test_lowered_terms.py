@@ -1,11 +1,10 @@
 """A wait follows the leases that were granted, and the timer the terms that the missing server had."""
 
-import math
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Node, dotted
+from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
@@ -13,7 +12,6 @@ from ddhcp.core.pool import Pool
 from ddhcp.core.replication.lease_sync import MAX_MESH_SILENCE_S
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.core.state.terms import LEAD, STORED, with_kind
-from support.api_host import Host
 from support.mesh_edits import MESH_DEVICES, lived_in, reload, renew, restart, running
 from support.virtual_lan import VirtualLan
 from support.virtual_mesh import MESH, VirtualMesh
@@ -95,7 +93,7 @@ def test_a_device_that_missed_the_ack_of_its_shorter_lease_keeps_the_long_one(at
     assert len(set(lan.held.values())) == SIZE
 
 
-def test_the_status_names_no_time_for_an_address_that_the_partner_keeps_for_the_former_lease():
+def test_a_lease_is_listed_at_its_former_length_until_the_second_shorter_renewal():
     lan = pair(WEEK_S)
     devices = lan.arrive(SIZE)
     lan.run_for(200)
@@ -104,12 +102,8 @@ def test_the_status_names_no_time_for_an_address_that_the_partner_keeps_for_the_
     set_lease_time(lan, SHORT_S)
     assert lan.renew(devices, at=0) == {SHORT_S}
     lan.run_for(2 * SHORT_S)
-    (pools,) = lan.nodes[0].subnets.supply.waits(lan.now).values()
-    assert list(pools.values()) == [math.inf]
-    explained = str([Host(lan, 0).ask("explain", subject=dotted(address)) for address in lan.held.values()])
-    assert "has ended here" in explained
-    assert "would have run" not in explained
-    lan.run_for(0.02 * WEEK_S)  # the margin, after which the first server proposes the end
+    for node in lan.nodes:
+        assert all(node.inspect.record(x).expires_at > lan.now + 0.9 * WEEK_S for x in lan.held.values())
     assert not lan.arrive(1)
 
 

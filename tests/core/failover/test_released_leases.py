@@ -385,8 +385,9 @@ def test_the_first_renewal_after_a_clean_stop_is_stored_even_if_it_shortens_the_
     lan.partition()
     lan.start(1)
     lan.feed(1, e.SetOption(c.OPT_LEASE_TIME, (LEASE_S // 2).to_bytes(4, "big")))
+    stamp = lan.disks[1].leases[lan.held[client]].stamp
     assert lan.renew([client], at=1) == {LEASE_S // 2}
-    assert lan.disks[1].leases[lan.held[client]].granted_s == LEASE_S // 2
+    assert lan.disks[1].leases[lan.held[client]].stamp != stamp
 
 
 def test_a_clean_stop_does_not_vouch_for_the_process_after_a_later_crash():

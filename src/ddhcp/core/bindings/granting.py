@@ -28,7 +28,7 @@ from ..state.relation import has_hardware, key_to_keep
 from .client_request import Applicant, ClientRequest
 from .grant_order import GrantOrder
 from .lead_time import AckGate, Reply
-from .lease_time import FIRST_LEASE_S, REPEATED_S, TO_GRANT, LeaseTimes, Length, begins_binding
+from .lease_time import FIRST_LEASE_S, TO_GRANT, LeaseTimes, Length, begins_binding
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 from .termination import Termination
 
@@ -102,7 +102,7 @@ class Granting(Component):
         index = self._context.pool.index_of(address)
         is_first = begins_binding(client, holder)
         self._lease_times.prolong_claim(client, index, now)
-        if is_first:
+        if is_first or not self._context.has_partner:
             self._choose_replicas(address, now)
         length = self._lease_times.length(client, address, TO_GRANT, now)
         if not length.seconds:  # the link is down and the block claim is expiring
@@ -118,7 +118,7 @@ class Granting(Component):
             lease.since = now
             lease.place = SELF
             self._partners.note_bound(now)
-        self._store_and_replicate(lease, client, length.seconds, step, now)
+        self._store_and_replicate(lease, client, round(lease.expires_at - now), step, now)
         is_renewal = step == 0
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
@@ -127,9 +127,11 @@ class Granting(Component):
         return length
 
     def _choose_replicas(self, address: Address, now: float) -> None:
-        """Give a block its replicas before its first lease."""
+        """Give a block its replicas before this node grants a lease there."""
         replicas = self._replica_sets.at(address)
-        if not replicas.has_chosen_members and not replicas.peers:
+        if replicas.has_chosen_members:
+            return
+        if not replicas.peers or (replicas.index in self._table.ours and replicas.syncing_since is None):
             retry_at = self._selector.adjust_members(replicas, now, is_binding=True)
             if retry_at < math.inf:
                 self._replica_sets.to_review[replicas.index] = None  # the review sets the timer for the retry
@@ -138,18 +140,17 @@ class Granting(Component):
         self, client: Applicant, address: Address, key: bytes, holder: Lease | None, length: Length, now: float
     ) -> Lease:
         """Write a grant into the lease table."""
-        expires_at = now + length.seconds
         has_same_details = False
         if holder is not None and not has_hardware(holder, client.chaddr):
             self._publisher.report_end(holder)  # hooks know a client by its MAC address
         elif holder is not None:
             self._times.lower_term(holder, length.term_s, now)
             has_same_details = client.repeats(holder)
-            # Of several ACKs for one request the client takes the first, although a later one may be shorter.
-            if holder.state is LEASED and now < holder.granted_at + REPEATED_S:
-                expires_at = max(expires_at, holder.expires_at)
-        lease = self._leases.bind(address, key, client.chaddr, LEASED, expires_at)
+            if holder.state is LEASED:
+                length.former_end_at = holder.client_has_until(now)
+        lease = self._leases.bind(address, key, client.chaddr, LEASED, length.ends_at(now))
         lease.renewed_at = lease.granted_at = now
+        lease.acked_s = length.seconds
         if lease.is_pending != length.is_pending:
             lease.is_pending = length.is_pending
             lease.mark_unsaved()  # or a restart would shorten the lease again

@@ -62,6 +62,7 @@ class AckGate(Component):
         if waiting is None or waiting.generation != generation:
             until = now + WAIT_S if waiting is None else waiting.until
             waiting = self._waiting[address] = _Waiting(generation, length, until)
+        length.former_end_at = waiting.length.former_end_at  # the client has had no ACK since its first request
         waiting.length = length
         waiting.replies[at] = reply
         if len(self._waiting) > MAX_WAITING:
@@ -114,8 +115,8 @@ class AckGate(Component):
         if length.seconds < bound_s:
             # The client got less than was recorded, so correct the record. A replica may have the longer lease, and
             # would assume after a crash that it had renewed all of it.
-            self._leases.bind(address, lease.identity, lease.chaddr, LEASED, now + length.seconds)
-            lease.cover(length.seconds, self._context.config.renewal_slack_s)
+            self._leases.bind(address, lease.identity, lease.chaddr, LEASED, length.ends_at(now))
+            lease.cover(round(lease.expires_at - now), self._context.config.renewal_slack_s)
             self._publisher.publish(address, REAFFIRM, now)
 
     def deadline(self) -> float:

@@ -71,13 +71,18 @@ TO_GRANT: Final = Purpose.GRANT
 class Length:
     """A lease's length, and the limit that has decided it."""
 
-    __slots__ = ("is_pending", "reason", "seconds", "term_s")
+    __slots__ = ("former_end_at", "is_pending", "reason", "seconds", "term_s")
 
     def __init__(self, seconds: int, reason: str) -> None:
         self.seconds = seconds  # 0 if no lease can be granted
         self.reason = reason
         self.term_s = seconds  # the full lease time, before the limits that apply only to this grant
         self.is_pending = False  # more than the lead time may be granted only once a replica has stored the lease
+        self.former_end_at = LONG_AGO  # of the lease that the client has when it is granted this one
+
+    def ends_at(self, now: float) -> float:
+        """Return the expiry to record. If the ACK is lost, the client keeps its former lease, which may be longer."""
+        return max(now + self.seconds, self.former_end_at)
 
     def limit(self, seconds: float, reason: str) -> None:
         """Shorten the lease to ``seconds`` if it is longer."""
@@ -225,6 +230,8 @@ class LeaseTimes(Component):
 
     def _is_known_host(self, address: Address, now: float) -> bool:
         """Return whether all nodes know an address's reservation, so that none would give it to another client."""
+        if not self._context.has_partner and self._leases.plan.is_in_ranges(address):
+            return False  # only partners keep the address for its former host when the reservation is removed
         return self._authority.is_reserved_everywhere(address, self._replica_sets.at(address), now)
 
     def _exceeds_agreed(self, kind: int, address: Address, seconds: int) -> bool:

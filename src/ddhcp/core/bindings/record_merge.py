@@ -265,6 +265,8 @@ class RecordMerger(Component):
             return
         if was_running and is_later_grant and record.term_s < lease.term_s:
             self._follow_lowered_term(lease, record, granted_at, expires_at)
+        if expires_at > lease.expires_at + ROUNDING_S:
+            lease.acked_s = 0  # the client may have the member's longer lease instead
         self._leases.extend(lease, max(expires_at, now + 1))
         self._copy_details(lease, record, sender, now)
         is_covered = lease.is_covered(record.remaining_s)  # the stored row allows for this renewal, and needs no write

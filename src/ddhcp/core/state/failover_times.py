@@ -331,11 +331,8 @@ class FailoverTimes:
         self.assumes_former = True
 
     def lower_term(self, lease: Lease, term_s: int, now: float) -> None:
-        """Before this node renews a binding, shorten its term.
-
-        The ACK of the first shorter lease may be lost. Only the client's next renewal shows that it has arrived.
-        """
-        if term_s < lease.term_s and lease.expires_at <= now + with_margin_s(term_s):  # the last grant was short too
+        """Before this node renews a binding, shorten its term if the client's present lease is short too."""
+        if term_s < lease.term_s and lease.client_has_until(now) <= now + with_margin_s(term_s):
             term_s = self.lowest_term_s(lease, term_s, now)
             if term_s < lease.term_s:
                 lease.term_s = term_s

@@ -63,12 +63,13 @@ class Lease:
     ``held_until``. A ``held_until`` of 0 forces a write. For an offer, a ``granted_s`` above 0 limits the first lease.
     ``since``: when the binding began, None if unknown.
     ``renewed_at``: the last grant by any member. ``granted_at``: the last grant by this process.
+    ``acked_s``: the length of that grant; 0 if the expiry has since been set in another way.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
     ``ending``: whether the binding was released, and who has agreed to its end.
     """
 
     __slots__ = (
-        "address", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at", "granted_s", "held_until",
+        "acked_s", "address", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at", "granted_s", "held_until",
         "hostname", "identity", "ipv6", "is_pending", "moved_at", "peer_stamps", "place", "relay_info", "renewed_at",
         "scheduled_at", "since", "stamp", "state", "term_s",
     )  # fmt: skip
@@ -80,7 +81,7 @@ class Lease:
         self.state = state
         self.expires_at = expires_at
         self.hostname = b""
-        self.granted_s = 0
+        self.granted_s = self.acked_s = 0
         self.held_until = 0.0
         self.relay_info = b""
         self.ipv6: Binding6 | None = None
@@ -103,6 +104,14 @@ class Lease:
     def was_renewed(self) -> bool:
         """Return whether the lease has been renewed at least once, or predates this node's start."""
         return self.state is not OFFERED and (self.since is None or self.renewed_at > self.since)
+
+    def client_has_until(self, now: float) -> float:
+        """When the client asks for this lease again, return until when the client's present lease can run.
+
+        The ACK of a shorter lease may be lost. Only a renewal at about half of that lease shows that it has arrived.
+        """
+        is_timely = self.acked_s / 4 < now - self.granted_at < self.acked_s
+        return self.granted_at + self.acked_s if is_timely else self.expires_at
 
     def describe(self, hostname: bytes, relay_info: bytes, ipv6: Binding6 | None, fqdn_flags: int, term_s: int) -> None:
         """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""

@@ -408,6 +408,7 @@ class LeaseTable(FreeAddresses):
             self._count(lease, lease.state, state)
             lease.state = state
             lease.expires_at = expires_at
+            lease.acked_s = 0
             lease.ending = NOT_ENDING
         if hostname and hostname != lease.hostname:
             lease.mark_unsaved()
