@@ -202,6 +202,7 @@ REGRESSIONS = {
     "a third member passes on a released lease that a suspension has prolonged": ("clocks", 9500015, {}),
     "a refusal counts as a release, although the partner acknowledges the same message": ("ipv6-edits", 852014, {}),
     "one IPv6 subnet's lease time limits another's while a partner is missing": ("ipv6-edits", 9700007, {}),
+    "a reserved host gets a dynamic address from a server that has just got its block": ("clocks", 24980001, {}),
 }
 
 

@@ -80,6 +80,9 @@ class ReservedOffers(Component):
 
     def on_unconfirmed(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Resume after no peer has confirmed a reserved address. Returns False if the client needs a dynamic one."""
+        is_settling = self._authority.state(self._context.pool.index_of(address), now) is SETTLING
+        if is_settling or self._authority.node_for(address, now) == SELF:  # the block has changed during the lookup
+            return self.offer(exchange, address, now)
         if self._awaits_replicas(address, now):
             self._offers.wait(exchange, now)
             return True
@@ -92,7 +95,7 @@ class ReservedOffers(Component):
         These nodes (the block's replica set) are either synchronising their leases, or the set is just being founded.
         """
         index = self._context.pool.index_of(address)
-        if not self._authority.state(index, now).is_serving or self._authority.node_for(address, now) == SELF:
+        if not self._authority.state(index, now).is_serving:
             return False
         replicas = self._replica_sets.at(address)
         owner = self._authority.owner_address(index)
