@@ -40,6 +40,7 @@ from ..state.ledger_encoding import read_ledger
 from ..state.terms import LONGEST, Terms, with_margin_s
 from .standing import Standing
 
+TERMS_LEARNED_S: Final = 20.0  # within which a node with an empty store has its settings and leases from its peers
 ROUNDING_S: Final = 0.001  # of instants that were stored as wall-clock time
 
 
@@ -494,7 +495,9 @@ class Losses(Component):
         peer = self._peers.partners.get(row.node)
         sends_no_terms = row.is_stand_in or (peer is not None and not tells_terms(peer))
         # A lost server learns no higher terms. And a node that serves no link yet has only default settings.
-        may_rise = row.loss is None or row.is_stand_in or not row.terms.seconds
+        # In a mesh, no real row replaces a stand-in, so only the settings and leases of the first contact count.
+        is_relearning = self._context.has_partner or now < self._context.absence.loss_noticed_at + TERMS_LEARNED_S
+        may_rise = row.loss is None or (row.is_stand_in and is_relearning) or not row.terms.seconds
         if sends_no_terms and may_rise and self._context.served and row.terms.include(self._times.assumed, now):
             self._ledger.note_changed()
 

@@ -15,6 +15,7 @@ from ..identity.peer import Peer
 from ..replication.lease_sync import Channels
 from ..state.component import Component, State
 from ..state.lease import LEASED
+from ..state.peers import Peers
 from ..state.terms import LONGEST, Seconds
 
 
@@ -88,5 +89,6 @@ class LoweredTerms(Component):
         if row is not None and tells_terms(peer):
             return row.terms.longest_s(LONGEST, now) <= self._ledger.own.terms.longest_s(LONGEST, now)
         # A mesh node that is down keeps its terms, whatever this node assumes of the others.
-        is_down = peer.is_unreachable and not self._channels.is_watched(peer) and keeps_mesh_terms(peer)
+        is_silent = peer.is_unreachable or peer.is_down or not Peers.is_alive(peer, now)
+        is_down = is_silent and not self._channels.is_watched(peer) and keeps_mesh_terms(peer)
         return is_down or not peer.has_longer_leases

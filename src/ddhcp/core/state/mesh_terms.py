@@ -68,7 +68,8 @@ class MeshTerms:
 
     def on_caught_up(self, peer: Peer) -> None:
         """Have :meth:`follow` give this node's new terms to a peer that was edited first, even if it is silent."""
-        peer.terms = {}
+        if peer.terms is self._current:  # else the peer has missed a lowering, and has kept its own terms
+            peer.terms = {}
 
     def lower(self, edited_at: float) -> None:
         """Lower the terms of the peers that have shown no longer leases since this node's edit, or were edited first.
