@@ -126,7 +126,7 @@ def test_a_resumed_node_claims_another_block_for_new_clients_while_a_peer_is_sil
 
 
 def test_a_returning_client_gets_another_address_while_a_peer_is_silent() -> None:
-    swarm = claimed(4, CONFIG)
+    swarm = claimed(4, replace(CONFIG, replicas=0))
     address = lease(swarm, 0)
     swarm.run_for(LEASE_S + 40)  # the lease expires, so no peer takes the block over
     suspend_and_resume(swarm, CLAIM_LIFETIME_S + 10, meanwhile=lambda: swarm.stopped.add(1))

@@ -22,6 +22,7 @@ from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.context import grace_period_s
+from ..state.lease import DECLINED, LEASED
 from ..state.peers import Peers
 from ..state.replica_sets import DOWN, ReplicaSet
 from .lease_sync import Channels
@@ -94,15 +95,13 @@ class ReplicaSelector(Component):
     def adjust_members(self, replicas: ReplicaSet, now: float, *, is_binding: bool = False) -> float:
         """Add and dismiss replica set members. Returns when to recheck.
 
-        ``is_binding``: the block is about to get its first lease.
+        ``is_binding``: this node is about to grant a lease in the block.
         """
-        index = replicas.index
-        is_needed = is_binding or replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
-        # A mesh node's empty block gets its replicas with its first lease.
-        can_wait = not is_needed and not self._leases.has_bindings(index)
-        self._replica_sets.note_members_chosen(replicas, not can_wait)
-        if can_wait:
-            return math.inf
+        recruits_at = LONG_AGO if is_binding else self._recruits_at(replicas)
+        self._replica_sets.note_members_chosen(replicas, recruits_at <= now)
+        if now < recruits_at:
+            self._dismiss_surplus(replicas, replicas.peers[: self._context.config.replicas], now)
+            return recruits_at
         wanted = self._wanted(replicas, now)
         retry_at = math.inf
         if replicas.refused and len(wanted) < self._context.config.replicas:  # ask those again that have refused
@@ -120,6 +119,24 @@ class ReplicaSelector(Component):
         self._dismiss_surplus(replicas, wanted, now)
         awaited = [self._awaited_until(replicas, peer) for peer in wanted if peer.is_unreachable]
         return min([retry_at, *[at for at in awaited if at > now]])
+
+    def _recruits_at(self, replicas: ReplicaSet) -> float:
+        """Return from when this node invites members. In a mesh, only a running lease is worth a further copy.
+
+        In a split, both sides claim the block, but its devices are mostly on one. So a node that serves none of them
+        waits: short leases then expire there, while a sleeping device's long lease regains its copies.
+        """
+        index = replicas.index
+        if self._peers.partners or self._leases.plan.reserved_in(index):
+            return LONG_AGO
+        if self._context.stopping:
+            return LONG_AGO if replicas.peers or self._leases.has_bindings(index) else math.inf
+        running = [lease for lease in self._leases.in_block(index) if lease.state in (LEASED, DECLINED)]
+        if not running:
+            return math.inf
+        if any(lease.granted_at > LONG_AGO for lease in running):
+            return LONG_AGO
+        return max([peer.failed_at + MESH_REBOOT_S for peer in replicas.peers if peer.is_unreachable], default=LONG_AGO)
 
     def _dismiss_surplus(self, replicas: ReplicaSet, wanted: list[Peer], now: float) -> None:
         """Once all wanted members of this node's block have its records, tell the others that they may leave."""
