@@ -211,8 +211,7 @@ class Node:
         if context.config.policy.subnets6:
             components.load_dhcp6().restore(list(event.leases), now)
             components.on_links_changed(now)
-        for claim in event.claims:
-            components.peer_claims.restore(claim, now)
+        components.peer_claims.restore(event.claims, event.peers, now)
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
         if self._peers:

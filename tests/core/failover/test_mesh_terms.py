@@ -118,7 +118,7 @@ def test_a_restart_does_not_forget_that_a_dead_node_had_the_raised_lease_time(ed
 @pytest.mark.parametrize("edit", [reload, restart])
 @pytest.mark.parametrize("what", RAISES)
 def test_a_lowering_does_not_open_the_share_of_a_node_that_has_leased_there_unheard(what, edit):
-    mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 26, 4), **RAISES[what]))
+    mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 26, 4), lead_time_s=WEEK_S, **RAISES[what]))
     mesh.split(0)
     mesh.arrive(*[0] * 12)
     mesh.live(60)

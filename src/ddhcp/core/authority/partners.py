@@ -24,7 +24,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
-from ..compat.capabilities import plan_differs, tells_terms
+from ..compat.capabilities import keeps_lead_time, plan_differs, tells_terms
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
 from ..instants import LONG_AGO
@@ -173,7 +173,15 @@ class Partners(Component):
         """
         if any(self.state(peer).rank == TOGETHER for peer in replicas.peers):
             return True
+        context = self._context
+        if not context.has_partner and context.is_replicated and context.assumes_partition:
+            # The rest of a mesh takes the block for empty, and relies on the lead time if this node loses its store.
+            first = context.pool.first_address(replicas.index)
+            return any(keeps_lead_time(peer) and peer.knows(first) and self._may_run(peer, now) for peer in self._peers)
         return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
+
+    def _may_run(self, peer: Peer, now: float) -> bool:
+        return not peer.is_down and not peer.has_left and self._peers.is_active(peer, now)
 
     def known_term_s(self, address: Address) -> int:
         """Return the longest lease time that the partners allow for at ``address``; ``NEVER`` if there is no limit.

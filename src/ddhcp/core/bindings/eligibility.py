@@ -141,6 +141,9 @@ class Eligibility(Component):
         replaces_ended = is_believed and own is None and holder is not None and holder.state is KEPT
         if holder is not None and is_taken(holder.state) and not replaces_ended:
             return self._check_binding(client, holder, own is not None, request_type, now)
+        is_brought = own is None and request_type in CLAIMS_A_LEASE and client.reservation is None
+        if is_brought and self._silences.may_return_to_classic(self._context.pool.index_of(address), now):
+            return Refusal.NOT_AVAILABLE
         # A node that was no replica may have leased the address, before this one took over the block.
         may_be_leased = request_type in CLAIMS_A_LEASE and self._authority.may_have_unknown_lease(address, now)
         refusal = self._check_unbound(client, address, own is not None, request_type, is_believed, may_be_leased)

@@ -29,6 +29,7 @@ from ...swarm.constants import (
     CAN_HALVE,
     CAN_IDENTIFY,
     CAN_INHERIT_SHARE,
+    CAN_KEEP_LEAD,
     CAN_LEDGER,
     CAN_NAME,
     CAN_STAND_BY,
@@ -59,6 +60,7 @@ CAPABILITIES: Final = (
     | CAN_LEDGER
     | CAN_ECONOMISE
     | CAN_NAME
+    | CAN_KEEP_LEAD
 )
 
 
@@ -199,6 +201,11 @@ def economises(peer: Peer) -> bool:
 def keeps_mesh_terms(peer: Peer) -> bool:
     """Return whether a peer, heard or stored, is a mesh node that uses no raised lease time while it is cut off."""
     return bool(peer.capabilities & CAN_ECONOMISE) and not peer.partner_address
+
+
+def keeps_lead_time(peer: Peer) -> bool:
+    """Return whether a peer is a mesh node that grants only the lead time in a block without a replica."""
+    return peer.can(CAN_KEEP_LEAD) and not peer.partner_address
 
 
 def tells_terms(peer: Peer) -> bool:

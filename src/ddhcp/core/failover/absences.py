@@ -22,6 +22,7 @@ from typing import Final
 
 from ..authority.partners import Partners
 from ..authority.standing import CURRENT, DEMOTED, GRACE_S, WAITING, Standing
+from ..authority.waits import SYNCHRONISES_WITHIN_S
 from ..compat.capabilities import takes_handovers
 from ..events import Start
 from ..identity.peer import Peer
@@ -40,6 +41,9 @@ from .supervisor import Supervisor
 MIN_NOTE_INTERVAL_S: Final = 5.0  # between two writes that record that this node runs
 PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
 INTRODUCTION_S: Final = 3.0  # from a peer's first message until it is known as a partner, and has told its claims
+
+# A router without a battery clock boots with an old date. If several get the time at once, none can vouch for another.
+LONGEST_COMMON_PAUSE_S: Final = 7 * 86400.0
 
 
 class Absences(Component):
@@ -62,6 +66,7 @@ class Absences(Component):
         self._empty_until = LONG_AGO  # after a start with an empty store, signs of a forgotten partner count until then
         self._introduced_at = math.inf  # by when the first peer has had the time to become known as a partner
         self._review_at = math.inf
+        self._judge_step_at = math.inf  # by when the running peers have answered after a very long step of the clock
         self._has_heard_beacon = False  # only partners send beacons, so this node is not in a mesh
 
     def catch_up(self, now: float) -> None:
@@ -103,6 +108,7 @@ class Absences(Component):
         absence = context.absence
         absence.clock_stopped_s += stopped_s
         absence.clock_resumed_at = now
+        self._judge_step_at = now + SYNCHRONISES_WITHIN_S if stopped_s > LONGEST_COMMON_PAUSE_S else math.inf
         if stopped_s > context.claim_lifetime_s / 2:
             # Peers may have given this node up, since its last message may be much older than the stop.
             absence.bypassed_until = now + context.claim_lifetime_s
@@ -112,6 +118,13 @@ class Absences(Component):
             for replicas in self._replica_sets.all():
                 if not all(peer.has_left for peer in replicas.peers):
                     self._replica_sets.fence(replicas, needs_all=context.config.has_registry)
+
+    def _judge_long_step(self, now: float) -> None:
+        """Take a very long step for the setting of the clock, unless this node may have resumed without a network."""
+        self._judge_step_at = math.inf
+        resumed_at = self._context.absence.clock_resumed_at
+        if any(peer.heard_at > resumed_at and not peer.is_unreachable for peer in self._peers):
+            self._ownership.on_clock_set(now)
 
     def _readmit_and_fence(self) -> None:
         """After this node's etcd registration has lapsed, readmit the members that etcd lists, and fence all blocks."""
@@ -304,7 +317,7 @@ class Absences(Component):
 
     def deadline(self) -> float:
         """Return when to store again that this node runs, or to end a wait."""
-        return min(min(self._note_at(), self._review_at), self._standing.ends_at)
+        return min(min(self._note_at(), self._review_at), min(self._standing.ends_at, self._judge_step_at))
 
     def _note_at(self) -> float:
         """Return when to store again that this node runs; infinity unless it has partners and is CURRENT."""
@@ -319,5 +332,7 @@ class Absences(Component):
         if now >= self._review_at:
             self._review_at = math.inf
             self.review(now)
+        if now >= self._judge_step_at:
+            self._judge_long_step(now)
         if now >= self._note_at():
             self.note_alive(now)

@@ -266,7 +266,10 @@ class PeerDiscovery(Component):
             self._answer_later(peer, now)
             self._answer_at = max(self._answer_at, now + HANDOVER_PROBE_S)
         else:
-            answer = replace(self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted)
+            are_valid = message.are_owned and all(self._table.confirms(index, peer.address, now) for index in consents)
+            answer = replace(
+                self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted, are_owned=are_valid
+            )
             self._context.send_extension(peer.address, answer, durable=bool(consents))  # consent must survive a crash
 
     def plan_changed(self, now: float) -> None:

@@ -4,7 +4,8 @@ Before a node claims a block, it asks the block's two *arbiters* for consent, so
 get the block. ``claim_arbitration.py`` has the rules; this module reads the messages. A HELLO that lists blocks asks
 one of two questions, and the reply lists the blocks for which the answer is yes:
 
-* "May I claim these blocks?" With ``are_owned``, the sender has their leases already.
+* "May I claim these blocks?" With ``are_owned``, the sender has their leases already. In the reply, that flag says
+  that the sender's claims certainly still run.
 * With ``are_doubted``: "I have consented to your claim of these blocks. Are you sure not to own or claim them?"
 """
 
@@ -58,6 +59,8 @@ class ClaimConsent(Component):
             self._arbitration.note_disclaimed(index, peer, now)
             if message.are_doubted:
                 continue
+            if message.are_owned:
+                self._claims.on_claim_confirmed(index, now)
             if index in self._table.claiming:
                 self._claimer.claims.on_consent(self._table.claiming[index], peer, now)
             elif index in self._table.ours and self._own_blocks.is_adopted(index):

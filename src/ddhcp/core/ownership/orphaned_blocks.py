@@ -18,18 +18,20 @@ import logging
 import math
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ..compat.capabilities import keeps_lead_time
 from ..compat.classic import classic_refresh_s
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
 from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
-from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, Block, BlockEvent, BlockState
+from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, Block, BlockEvent, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
 from ..state.lease import TAKEN
 from ..state.leases import SHORTEST_GRANT_S
+from ..state.ledger import Loss
 from ..state.mesh_terms import known_terms
 from ..state.peers import MISSING_AFTER, Peers
 from ..state.timers import Timers
@@ -94,6 +96,38 @@ class Orphans(Component):
 
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
+        if block.owner_address == UNKNOWN_ADDRESS and block.is_relayed and block.timeout_s < MAX_TIMEOUT_S:
+            return block.claim_expires_at  # no owner prolongs the claim, and the relaying node has allowed for leases
+        return min(self._full_leases_end_at(block), self._spare_leases_end_at(block))
+
+    def _spare_leases_end_at(self, block: Block) -> float:
+        """Return when the last lease can end in a block that was empty before its owner restarted; else infinity.
+
+        A lease without a replica lasts the lead time, and a replica would have taken the claim over.
+        """
+        context = self._context
+        owner = self._peers.get(block.owner_address)
+        if owner is None or owner.restarted_at <= block.announced_at or not keeps_lead_time(owner):
+            return math.inf
+        was_empty = not block.is_relayed and not signals_leases(block.timeout_s, context.config.block_timeout_s)
+        if not was_empty or not context.is_replicated or not context.assumes_partition:
+            return math.inf
+        if any(self._may_be_lost_replica(peer, owner, block) for peer in self._peers if peer is not owner):
+            return math.inf
+        ends_at = self._times.wait_ends_at(None, Loss(owner.restarted_at), block.index)
+        return max(block.claim_expires_at, ends_at)
+
+    @staticmethod
+    def _may_be_lost_replica(peer: Peer, owner: Peer, block: Block) -> bool:
+        """Return whether a peer may have been cut off with a block's owner, and cannot report that owner's leases."""
+        if not peer.is_ddhcp:
+            return False
+        has_restarted_too = block.announced_at < peer.restarted_at < owner.restarted_at + TRANSIT_S
+        return has_restarted_too or (
+            Peers.is_alive(peer, block.announced_at) and not Peers.is_alive(peer, owner.restarted_at)
+        )
+
+    def _full_leases_end_at(self, block: Block) -> float:
         refresh_s = classic_refresh_s(block.timeout_s)
         lease_s = min(LONGEST_GRANT_S, self._owners_lease_s(block, self._context.longest_lease_s))
         beyond_claim_s = lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
@@ -122,6 +156,10 @@ class Orphans(Component):
             return until
         # ``until`` covers the owner's longest claim, which may be on another block with longer leases.
         return min(until, owner.heard_at + claim_lifetime_s)
+
+    def is_forgotten_spare(self, block: Block) -> bool:
+        """Return whether a block waits only for the lead time after its owner's restart."""
+        return self._spare_leases_end_at(block) < math.inf
 
     def owned_until(self, block: Block, now: float) -> float:
         """Return until when a peer's block may be in use.

@@ -16,8 +16,10 @@ import logging
 import math
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...swarm import HeardClaim, Hearsay
 from ..effects import ForgetBlock
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredBlock, StoredClaim
 from ..safeguards import Safeguard
@@ -25,6 +27,7 @@ from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, UnknownLeasesExpired
 from ..state.lease import SELF
+from ..state.silences import NOTICE_S
 from ..state.timers import Timers
 from .block_claiming import BlockClaimer
 from .claim_announcements import Announcer
@@ -225,6 +228,18 @@ class OwnBlocks(Component):
             self._context.log(logging.WARNING, "promise-lapsed", block=block.index)
         self._claimer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
 
+    def dismiss_pause(self, now: float) -> None:
+        """Stop waiting for silent peers after a step of the wall clock that has turned out to be no pause."""
+        self._context.absence.bypassed_until = LONG_AGO
+        for replicas in self._replica_sets.all():
+            if replicas.is_fenced and not replicas.needs_all:
+                self._replica_sets.unfence(replicas)
+                self._replica_sets.to_review[replicas.index] = None
+        forfeited = [block for block in self._table.claiming.values() if block.is_forfeited]
+        for block in forfeited:
+            block.is_forfeited = False
+        self._claimer.begin(forfeited, now, SOON_GAP_S)
+
     def release_unused(self, now: float) -> None:
         """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
         config = self._context.config
@@ -271,8 +286,12 @@ class OwnBlocks(Component):
         """Mark an own address block as free and delete its records."""
         self._table.apply(block.index, BlockEvent.WE_RELEASE)
         self._disown(block)
-        if (replicas := self._replica_sets.get(block.index)) is not None:
-            self._silences.note_release(replicas, now)
+        replicas = self._replica_sets.get(block.index)
+        silent = None if replicas is None else self._silences.note_release(replicas, now)
+        if silent is not None and not self._context.has_partner:
+            # Any node may claim the block next, but only its members know that a silent one may have taken it over.
+            notice = HeardClaim(block.index, NOTICE_S, silent.node_id, silent.address)
+            self._context.multicast_extension(Hearsay((notice,)), for_ddhcp=True)
         self._replica_sets.drop(block.index)
         # Otherwise a restart would load the stored claim of a former owner.
         self._persisted_claims.forget(block.index, now, is_free=True)

@@ -145,6 +145,10 @@ class Ownership(Component):
         if self._context.link_up:
             self.link_up(now)
 
+    def on_clock_set(self, now: float) -> None:
+        """Claim the forfeited blocks again without consent, because the clock did not stop after all."""
+        self._own_blocks.dismiss_pause(now)
+
     def send_failed(self, sent_count: int, now: float) -> None:
         """After a send failure, undo and retry the announcements and inquiries that were not sent.
 

@@ -23,7 +23,7 @@ from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
 from ..membership.peer_activity import PeerActivity
 from ..membership.persisted_claims import PersistedClaims
-from ..records import StoredClaim
+from ..records import StoredClaim, StoredPeer
 from ..safeguards import Safeguard
 from ..state.blocks import (
     MAX_OUTSIDE,
@@ -38,6 +38,7 @@ from ..state.blocks import (
 from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.replica_sets import ReplicaSet
+from ..state.silences import NOTICE_S
 from .block_claiming import BlockClaimer
 from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer
 from .claim_arbitration import ClaimArbitration
@@ -97,7 +98,14 @@ class PeerClaims(Component):
 
     # --- the store ----------------------------------------------------------------------------------
 
-    def restore(self, claim: StoredClaim, now: float) -> None:
+    def restore(self, claims: Iterable[StoredClaim], peers: Iterable[StoredPeer], now: float) -> None:
+        """Load the stored claims. A row allows for refreshes, which a mesh node that is down has not sent."""
+        gone_at = {row.address: row.known_until for row in peers if row.is_down and not row.partner_address}
+        for claim in claims:
+            until = gone_at.get(claim.owner)
+            self._restore(claim if until is None else replace(claim, closed_until=min(claim.closed_until, until)), now)
+
+    def _restore(self, claim: StoredClaim, now: float) -> None:
         """Load a stored row that names a peer for a block: as its former owner, as having consent, or as its owner."""
         self._persisted_claims.restored(claim)
         is_in_force = self._context.pool.is_index(claim.index) and claim.closed_until > now
@@ -157,6 +165,7 @@ class PeerClaims(Component):
         elif before is BlockState.CLAIMED and self._orphans.is_released(self._table.known[index]):
             self._free(index, now)  # the owner's release was lost
         elif self._claimer.claims.is_defended_by_peers and self._orphans.must_adopt_now(index, peer, now):
+            self._silences.note_lost_claim(self._table.known[index], now)
             block = self._table.apply(index, BlockEvent.WE_ADOPT)
             self._own_blocks.own(block, now)
             return block
@@ -207,13 +216,15 @@ class PeerClaims(Component):
             self._activity.on_indirect_claim(peer.address, peer.node_id, now + claim_s, now)
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
 
-    def on_claim_confirmed(self, index: BlockIndex) -> None:
-        """Let a block be reclaimed without consent, because a replica reports that its claim never expired.
+    def on_claim_confirmed(self, index: BlockIndex, now: float) -> None:
+        """Handle a peer's report that this node's claim of a block still runs.
 
-        A forward step of the wall clock looks like a suspension, in which this node's claims would have expired.
+        If the claim would have expired in a supposed pause, the wall clock was merely set. A peer that was paused
+        together with this node confirms nothing, since it has shortened the claim too.
         """
-        if index in self._table.claiming:
-            self._table.claiming[index].is_forfeited = False
+        block = self._table.claiming.get(index)
+        if block is not None and block.is_forfeited:
+            self._own_blocks.dismiss_pause(now)
 
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_relayed: bool = False) -> list[Block]:
         """Record a peer's claims, and return the disputed address blocks that this node keeps.
@@ -330,6 +341,9 @@ class PeerClaims(Component):
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
+            elif claim.closed_s == NOTICE_S:
+                self._activity.on_indirect_claim(claim.owner, claim.owner_id, now, now)
+                self._silences.note_user(claim.index, claim.owner, now)
             elif claim.owner != peer.address:  # the sender's own claims go through ``on_unicast_claims``
                 self._on_relayed_claim(claim, now)
         self._claimer.ensure_supply(now)

@@ -26,6 +26,7 @@ from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
+from ..state.silences import NOTICE_S
 from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer, send_claims
 from .claim_arbitration import ClaimArbitration
 from .claims import Claims
@@ -80,7 +81,7 @@ class RelayedClaims(Component):
         if self._context.has_partner or now > peer.joined_at + self._context.config.block_timeout_s:
             return
         claims = [
-            HeardClaim(index, 1, owner.node_id, owner.address)
+            HeardClaim(index, NOTICE_S, owner.node_id, owner.address)
             for index, owner in self._silences.lost_claims(now)
             if index in self._table.free and self._arbitration.is_relay_for(index, peer, now)
         ]
@@ -150,8 +151,8 @@ class RelayedClaims(Component):
         is_peers_own = block.owner_address == peer.address
         if is_orphan:
             until = block.orphan_until
-        elif block.is_overdue and is_peers_own:  # the owner is reachable, so only leases matter
-            until = self._orphans.leases_end_at(block)
+        elif is_peers_own and (block.is_overdue or self._orphans.is_forgotten_spare(block)):
+            until = self._orphans.leases_end_at(block)  # the owner is reachable, so only leases matter
         else:
             until = self._orphans.owned_until(block, now)
         is_named = is_peers_own or not is_orphan

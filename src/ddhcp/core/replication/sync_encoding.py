@@ -150,8 +150,7 @@ class Encoder(Component):
         is_confirmed = is_confirmed and not (update.answers and self._waits.lacks_confirmation(replicas.index, now))
         if update.answers and is_confirmed and not replicas.uncovered():
             section.flags |= wire.COVERS_LOSSES
-        block = self._table.get(replicas.index) if update.answers else None
-        if block is not None and block.is_claimed_by(to) and block.is_certainly_valid(now):
+        if update.answers and self._table.confirms(replicas.index, to, now):
             section.flags |= wire.CONFIRMS_CLAIM
         if replicas.members[SELF].is_cleared:
             section.flags |= wire.HAS_OWN_GRANTS

@@ -322,7 +322,7 @@ class SyncReceiver(Component):
             has_own_grants=member.lost_at is None or member.is_cleared,
         )
         if flags & wire.CONFIRMS_CLAIM:
-            self._peer_claims.on_claim_confirmed(replicas.index)
+            self._peer_claims.on_claim_confirmed(replicas.index, now)
         if not flags & wire.IS_FENCED and not replicas.needs_all:
             self._replica_sets.unfence(replicas)
 

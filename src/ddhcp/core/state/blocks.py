@@ -314,6 +314,11 @@ class BlockTable:
         """Return the entry of address block ``index``, or None if it is FREE."""
         return self.known.get(index)
 
+    def confirms(self, index: BlockIndex, owner: NodeIdentity, now: float) -> bool:
+        """Return whether a peer's claim of a block certainly still runs."""
+        block = self.get(index)
+        return block is not None and block.is_claimed_by(owner) and block.is_certainly_valid(now)
+
     def state(self, index: BlockIndex) -> BlockState:
         """Return the state of address block ``index``."""
         block = self.known.get(index)

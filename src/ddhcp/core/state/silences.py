@@ -37,6 +37,7 @@ SILENT_SHARE: Final = -1e300  # step 3: above ``TRUSTED``, which is minus infini
 CLAIMED_NOW: Final = math.inf  # step 5
 MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, while this node has heard nobody
 _NO_OWNER: Final = SELF  # for a block without a silent former owner; this node is always ``TRUSTED``
+NOTICE_S: Final = 1  # a relayed claim of this length closes no block, and only names a silent node that may use it
 TOLD_FOR_S: Final = 86400.0  # for this long after a node fell silent, starting nodes are told which blocks it had
 
 
@@ -99,12 +100,14 @@ class Silences:
         return self._context.started_at if peer is None else max(peer.heard_at, self._context.started_at)
 
     def note_lost_claim(self, block: Block, now: float) -> None:
-        """Remember the owner of a block whose claim is about to expire or to be taken over.
+        """Remember the owner of a block whose claim is about to expire or to be taken over."""
+        if block.state is BlockState.CLAIMED:
+            self.note_user(block.index, block.owner_address, now)
 
-        An earlier owner that is still silent is not replaced.
-        """
-        if block.state is BlockState.CLAIMED and self._unheard_owner(block.index) == _NO_OWNER:
-            remember(self._lost_claims, block.index, (block.owner_address, now), MAX_FREED)
+    def note_user(self, index: BlockIndex, node: NodeIdentity, now: float) -> None:
+        """Remember that a silent node may use a block. An earlier such node that is still silent is not replaced."""
+        if self._unheard_owner(index) == _NO_OWNER:
+            remember(self._lost_claims, index, (node, now), MAX_FREED)
 
     def note_wanted(self, index: BlockIndex, now: float) -> None:
         """When a client asks for an address of a free block while this node may be cut off, doubt that block.
@@ -114,17 +117,30 @@ class Silences:
         if self.may_be_cut_off:
             remember(self._lost_claims, index, (MAINLAND, now), MAX_FREED)
 
-    def note_release(self, replicas: ReplicaSet, now: float) -> None:
-        """Before this node gives up a block, remember a silent member, which may have taken the block over."""
+    def note_release(self, replicas: ReplicaSet, now: float) -> Peer | None:
+        """Before this node gives up a block, remember a silent member, which may have taken the block over.
+
+        Returns the silent node that may use the block, if there is one.
+        """
         silent = [node for node in _lost_members(replicas) if self._of_suspect(node, replicas, now) != TRUSTED]
-        if silent and self._unheard_owner(replicas.index) == _NO_OWNER:
-            latest = max(silent, key=self._heard_at)
-            remember(self._lost_claims, replicas.index, (latest, now), MAX_FREED)
+        if silent:
+            self.note_user(replicas.index, max(silent, key=self._heard_at), now)
+        return self._peers.get(self._unheard_owner(replicas.index))
 
     def _unheard_owner(self, index: BlockIndex) -> NodeIdentity:
         """Return the former owner of a block that has said nothing since it lost its claim, or ``_NO_OWNER``."""
         owner, lost_at = self._lost_claims.get(index, (_NO_OWNER, 0.0))
         return owner if owner != UNKNOWN_ADDRESS and self._heard_at(owner) <= lost_at else _NO_OWNER
+
+    def may_return_to_classic(self, index: BlockIndex, now: float) -> bool:
+        """Return whether a block's silent former owner is a classic node that would win the block back.
+
+        Such a node cannot be told of a lease. It leases a roamed client's address again once its own record expires.
+        """
+        owner = self._peers.get(self._unheard_owner(index))
+        if owner is None or Peers.may_be_ddhcp(owner, now):
+            return False
+        return self._context.outranks_us(owner.node_id, owner.address, is_claim=True)
 
     def lost_claims(self, now: float) -> list[tuple[BlockIndex, Peer]]:
         """Return the blocks of the nodes that this node has heard within a day, and that are silent now."""

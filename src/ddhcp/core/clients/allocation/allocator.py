@@ -67,7 +67,9 @@ class Allocator(Component):
                 return None  # the client's lease cannot be confirmed now, and it must not get a second address
         wanted = exchange.requested
         if wanted is not None and self._leases.binding(wanted) is None and self.is_grantable(exchange, wanted, now):
-            return wanted
+            is_last_resort = self._silences.may_return_to_classic(self._context.pool.index_of(wanted), now)
+            if not is_last_resort:
+                return wanted
         if self._claimer.awaits_safer_block(exchange.policy.scope, now):
             return None  # the remaining free addresses may have leases that this node does not know
         address = self._search.find(exchange, now, then)

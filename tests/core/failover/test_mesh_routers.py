@@ -1,0 +1,107 @@
+"""Mesh routers as they are: without a disk or a battery clock, unplugged, and cut off."""
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import events as e
+from support.mesh_edits import SHORT_S, SIZE, fill, lived_in, reload, renew
+from support.virtual_mesh import MESH, VirtualMesh
+
+HOUR_S = 3600
+LEAD_S = 240
+HOURLY = replace(MESH, pool=Pool(0x0A000000, 26, 4), lease_time_s=HOUR_S, lead_time_s=LEAD_S, block_timeout_s=20)
+
+
+@pytest.mark.parametrize("has_devices", [True, False])
+@pytest.mark.parametrize(("step_s", "apart_s"), [(HOUR_S, 5), (200 * 86400, 0)])
+def test_nodes_serve_on_when_their_clocks_are_set_while_a_node_is_off(step_s, apart_s, has_devices):
+    mesh = VirtualMesh(3)
+    mesh.arrive(*[0, 1] * has_devices)
+    mesh.live(30)
+    held = mesh.held()
+    mesh.stopped.add(2)
+    for node in (0, 1):
+        mesh.feed(node, e.ClockStoodStill(step_s))
+        mesh.live(apart_s)
+    mesh.live(20)
+    stepped_at = mesh.now
+    mesh.arrive(0, 1)
+    renew(mesh, 5)
+    assert all(device.expires_at > stepped_at + SHORT_S for device in mesh.devices.values())
+    assert held.items() <= mesh.held().items()
+    mesh.take_packets()
+    mesh.live(60)
+    assert len(mesh.take_packets()) < 120
+
+
+def test_a_node_that_hears_nobody_takes_even_a_very_long_step_for_a_pause():
+    mesh = lived_in()
+    mesh.split(0)
+    mesh.feed(0, e.ClockStoodStill(200 * 86400))
+    mesh.live(30)
+    assert renew(mesh, 5) == set()
+
+
+def test_the_spare_blocks_of_an_unplugged_node_open_after_the_lead_time():
+    mesh = VirtualMesh(3, HOURLY)
+    mesh.reboot(1, 5, is_clean=False, has_disk=False)
+    mesh.live(LEAD_S + 30)
+    assert fill(mesh) == SIZE
+
+
+@pytest.mark.parametrize("island", [(1,), (1, 2)], ids=["alone", "with its replica"])
+def test_a_lease_in_a_spare_block_survives_a_split_and_a_power_cut(island):
+    mesh = VirtualMesh(3, HOURLY)
+    mesh.split(*island)
+    mesh.live(110)
+    (device,) = mesh.arrive(1)
+    mesh.live(5)
+    assert (device.expires_at > mesh.now + LEAD_S) == (len(island) > 1)
+    mesh.devices.clear()  # the device sleeps
+    mesh.split()
+    for node in island:
+        mesh.reboot(node, 0, is_clean=False, has_disk=False)
+    mesh.live(min(2 * LEAD_S, int(device.expires_at - mesh.now) - 70))
+    assert fill(mesh)
+    assert device.address not in mesh.held().values()
+
+
+def test_a_long_renewal_in_a_split_counts_if_the_shorter_ack_is_lost():
+    mesh = lived_in(lease_s=4000)
+    mesh.run_for(1900)
+    mesh.split(0)
+    assert renew(mesh, 15) == {4000}
+    reload(mesh, lease_time_s=SHORT_S)
+    assert renew(mesh) == {SHORT_S}
+    mesh.run_for(150)
+    mesh.split()
+    mesh.run_for(3300)
+    assert fill(mesh) == SIZE - 8
+
+
+def test_a_block_that_a_silent_replica_may_use_goes_last_at_every_node_after_its_release():
+    mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 26, 4)))
+    roamers = mesh.arrive(*[0] * 8)
+    mesh.live(30)
+    mesh.split(2)
+    for device in roamers:
+        device.node = 2
+    mesh.live(1900)
+    assert any(log.event == "blocks-given-up" for node, log in mesh.logs if node == 0)
+    mesh.arrive(*[1] * 40)
+    mesh.live(30)
+    assert len(set(mesh.held().values())) == 48
+
+
+@pytest.mark.parametrize(("lease_s", "copies"), [(SHORT_S, 0), (HOUR_S, 2)])
+def test_a_replica_on_an_island_recruits_others_only_for_a_lease_that_still_runs(lease_s, copies):
+    mesh = VirtualMesh(5, replace(MESH, lease_time_s=lease_s))
+    (device,) = mesh.arrive(0)
+    mesh.live(30)
+    holders = mesh.storing(device.address)
+    outsiders = [node for node in range(5) if node not in holders]
+    mesh.split(holders[-1], *outsiders)
+    mesh.run_for(1200)
+    assert sum(device.address in mesh.disks[node].leases for node in outsiders) == copies
