@@ -32,6 +32,11 @@ def test_newcomers_get_unused_addresses_at_once_on_both_sides_of_a_long_split() 
     assert figures["duplicates"] == figures["renumbered"] == figures["long waits"] == 0
 
 
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_returning_classic_node_leases_no_address_that_was_renewed_without_it(seed: int) -> None:
+    assert SCENARIOS["classic-returns"](Run("mixed", 2, seed=seed, clients=6))["duplicates"] == 0
+
+
 def test_the_judge_does_not_excuse_a_duplicate_after_all_timers_have_run_out() -> None:
     mesh = Mesh(Run("classic", 2, clients=11), pool_prefix_len=28)  # each side needs the whole pool
     mesh.start()

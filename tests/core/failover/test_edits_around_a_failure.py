@@ -1,12 +1,13 @@
 """Random edits, restarts and replacements around the loss of a server that has leased unheard give no duplicate.
 
-Nor does a wait outlast every lease that a lost server did grant, or could have granted after its last contact. The
-wait for an ended binding may also cover a lease that a later ACK has shortened, whoever granted it: that ACK may have
-been lost, and with the server the only record of the longer lease. A server need not store a renewal, so its crash
-counts as a renewal of its running leases (``store.renewal-slack``).
+Nor is a device refused an address for too long (``support/judged_servers.py``). The histories run on a pair, a mesh and
+a single server, and some ACKs are lost.
 
 A history leaves out one situation under "Limits" in failover.md: a server that starts alone with a stale or empty
-store. DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
+store. In a mesh it leaves out two more, both within the lead time of a lease that no other node can know: its node
+returns without a store, or its reservation is removed.
+
+DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
 """
 
 import os
@@ -16,17 +17,17 @@ import pytest
 
 from ddhcp.core.policy import ClientClass, Policy, Profile, Reservation
 from ddhcp.core.pool import Pool
-from ddhcp.dhcp.constants import ACK
-from support.virtual_lan import RANGE_SIZE, VirtualLan, mac
+from ddhcp.core.state.terms import Terms
+from support.judged_servers import ADDRESSES, JudgedLan, JudgedMesh, longest_dynamic_s
+from support.virtual_lan import mac
 
 pytestmark = pytest.mark.slow
 
 TIMES_S = (300, 900, 2400, 5000)
 IN_CLASS = (1, 2, 3, 4, 5, 900, 901)
 LEAD_TIMES_S = (120, 600, 1500)
-NEW = 2
+LAYOUTS = {"pair": (JudgedLan, 2), "mesh": (JudgedMesh, 3), "single": (JudgedLan, 1)}
 YEAR_S = 365 * 86400
-TRANSMISSION_S = 5  # by which an instant gets later when servers tell it to each other
 EARLY_CONSENT = 12168  # the seed in which a new disk consents to a claim before it is told of its loss
 LONG_WAITS = (50006, 50037, 50435)  # a loss dated too late; the terms of the new store; a term that was never agreed
 UNSTORED_RENEWAL = 80420  # the seed in which a wait ends with a renewal that a crash may have hidden
@@ -43,84 +44,25 @@ FIXED_SEEDS = (
     *COPIED_LEASES,
     *STALE_SLACK,
 )
+# A dead node misses a lowering, and then a raise; a raise follows a lost disk; a retired node's claim is restored.
+MESH_SEEDS = (11, 15, 24)
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
-def with_margin(seconds):
-    return 1.02 * seconds + 1.5
-
-
-class JudgedLan(VirtualLan):
-    """Keeps the truth about the lost servers, from their ACKs and their settings alone."""
-
-    def __init__(self, **settings):
-        self.last_end = {}  # by server: of the leases that it has granted
-        self.ends = {}  # by address: of its latest lease
-        self.grants = {}  # by server and address: when the latest lease began, and its seconds
-        self.shortened_end = 0.0
-        self.lost = set()
-        self.could_grant_s = {"dynamic": 0, "any": 0}
-        self.judged_at = 0.0  # the latest verdict; until then a lost server may have been running
-        super().__init__(**settings)
-
-    def _note_ack(self, message):
-        super()._note_ack(message)
-        if message.message_type == ACK:
-            server = self.answers[-1].node
-            ends_at = self.now + with_margin(message.lease_time_s)
-            self.last_end[server] = max(self.last_end.get(server, 0), ends_at)
-            if ends_at < self.ends.get(message.yiaddr, 0):
-                self.shortened_end = max(self.shortened_end, self.ends[message.yiaddr])
-            self.ends[message.yiaddr] = ends_at
-            self.grants[server, message.yiaddr] = self.now, message.lease_time_s
-
-    def restart(self, number, disk=None, **options):
-        is_crash = number not in self.stopped and disk is None
-        for (server, _), (granted_at, seconds) in self.grants.items():
-            if is_crash and server == number and self.now < granted_at + seconds:
-                renewed_at = min(self.now, granted_at + self.nodes[number].config.renewal_slack_s)
-                self.last_end[number] = max(self.last_end[number], renewed_at + with_margin(seconds))
-        super().restart(number, disk, **options)
-
-    def note_lost(self, server):
-        """Note the settings with which a server may serve unheard."""
-        self.lost.add(server)
-        config = self.nodes[server].config
-        dynamic = [config.lease_time_s, *(x.profile.lease_time_s for x in config.policy.classes)]
-        hosts = [x.profile.lease_time_s or 0 for x in config.policy.reservations]
-        for kind, times_s in (("dynamic", dynamic), ("any", dynamic + hosts)):
-            self.could_grant_s[kind] = max(self.could_grant_s[kind], *times_s)
-
-    def feed(self, number, event):
-        effects = super().feed(number, event)
-        if any(getattr(effect, "event", "") in ("peer-declared-down", "store-outdated") for effect in effects):
-            self.judged_at = self.now
-        return effects
-
-    def excessive_waits(self):
-        granted_until = max(self.last_end.get(server, 0) for server in self.lost)
-        views = [self.nodes[server].inspect.redundancy(self.now) for server in self.running()]
-        if any(peer.state == "unreachable" for view in views for peer in view.peers):
-            self.judged_at = self.now  # a subnet's timer gives its verdict without a log line
-        found = []
-        for wait in [wait for view in views for wait in view.waits if wait.reason != "partner-boot"]:
-            limits = [granted_until, self.judged_at + with_margin(self.could_grant_s["dynamic"])]
-            if wait.reason == "renewals":
-                limits += [self.shortened_end, self.judged_at + with_margin(self.could_grant_s["any"])]
-            excess_s = self.now + wait.ends_s - max(limits)
-            if excess_s > TRANSMISSION_S:
-                found.append((wait.reason, int(wait.ends_s), int(excess_s)))
-        return found
-
-
 class History:
-    def __init__(self, seed):
+    def __init__(self, layout, seed):
+        self.layout = layout
+        self.seed = seed
+        self.losses = random.Random(f"{seed} losses")
         self.rng = rng = random.Random(seed)
         self.survivor, self.lost = rng.sample((0, 1), 2)
         self.times_s = {kind: rng.choice(TIMES_S) for kind in ("default", "class", "host")}
-        self.lan = lan = JudgedLan(seed=seed, pool=Pool(0x0A000080, 25, 8), lease_time_s=self.times_s["default"])
+        kind, servers = LAYOUTS[layout]
+        pool = Pool(0x0A000080, 25, 8)
+        self.lan = lan = kind(servers, seed=seed, pool=pool, lease_time_s=self.times_s["default"])
+        self.unaware = set()  # the clients whose last ACK was lost
         self.clients = lan.arrive(12)
-        free = sorted(set(range(0x0A000081, 0x0A0000FF)).difference(lan.held.values()))
+        free = sorted(set(ADDRESSES).difference(lan.held.values()))
         self.hosts = dict(enumerate(rng.sample(free, 6), 900))
         self.steps = []
         self.configure()
@@ -140,10 +82,22 @@ class History:
     def edit(self):
         self.times_s[self.rng.choice(list(self.times_s))] = self.rng.choice(TIMES_S)
         self.configure()
+        self.lose_acks()
+
+    def lose_acks(self):
+        """Let some clients renew in vain. No client misses two ACKs."""
+        if self.seed in FIXED_SEEDS:
+            return
+        clients = [x for x in self.clients if x not in self.unaware and self.losses.random() < 0.4]
+        self.unaware.update(clients)
+        self.lan.loses_acks = True
+        self.lan.renew(clients)
+        self.lan.loses_acks = False
 
     def edit_one_file(self):
         name, values = self.rng.choice([("lease_time_s", TIMES_S), ("lead_time_s", LEAD_TIMES_S)])
-        self.lan.reconfigure([self.rng.choice(self.lan.running())], **{name: self.rng.choice(values)})
+        server = self.rng.choice(self.lan.running())
+        self.lan.reconfigure(None if self.layout == "mesh" else [server], **{name: self.rng.choice(values)})
         self.lan.run_for(10)
 
     def undo_a_mistake(self):
@@ -177,20 +131,27 @@ class History:
         for host in self.hosts:
             lan.boot(host, at=self.lost)
         assert lan.arrive(10, at=self.lost)
+        lan.note_lost(self.lost)
+        self.lead_ends_at = lan.now + lan.nodes[self.lost].config.lead_time_s
         lan.kill(self.lost)
         lan.partition(False)
         if self.survivor in lan.stopped:
             lan.start(self.survivor)
             lan.run_for(120)
 
+    def let_unknown_leases_end(self):
+        if self.layout == "mesh":
+            self.lan.run_until(max(self.lan.now, self.lead_ends_at))
+
     def unreserve(self):
+        self.let_unknown_leases_end()
         self.hosts = {}
         self.configure()
 
     def reinstall(self):
+        self.let_unknown_leases_end()
         if self.lost in self.lan.running():
             self.lan.note_lost(self.lost)
-        self.lan.judged_at = self.lan.now
         self.lan.restart_with_new_disk(self.lost, self.lan.shared_config())
 
     def come_back(self):
@@ -200,7 +161,7 @@ class History:
     def lose_survivor(self):
         self.lan.note_lost(self.survivor)
         self.lan.kill(self.survivor)
-        self.lan.declare_down(self.survivor, at=NEW)
+        self.lan.declare_down(self.survivor, at=len(self.lan.nodes) - 1)
 
     def go_on(self):
         """Take one of the steps that are possible now."""
@@ -224,32 +185,70 @@ class History:
             "join": ("join" not in done, lan.join),
             "lose-survivor": ("join" in done and self.survivor in lan.running(), self.lose_survivor),
         }
+        if self.layout == "single":
+            offered = {"unreserve": offered["unreserve"], "renew": (True, self.serve_together)}
         actions |= {name: action for name, (is_possible, action) in offered.items() if is_possible}
         self.steps.append(self.rng.choice(list(actions)))
         actions[self.steps[-1]]()
         lan.run_for(30)
 
+    def play(self):
+        rng = self.rng
+        self.steps.append(rng.choice(("cut", "cut", "noticed-cut", "noticed-cut", "stop", "crash")))
+        self.serve_together()
+        for _ in range(rng.randrange(4)):
+            rng.choice((self.edit, self.edit_one_file))()
+        if rng.random() < 0.5:
+            self.serve_together()
+        if self.seed % 2:
+            self.undo_a_mistake()
+        if self.layout != "single":
+            self.fail(self.steps[0])
+        for step in range(9):
+            if self.seed % 20 == 2 * step + 1:
+                self.undo_a_mistake()
+            self.go_on()
+        for _ in range(2):
+            self.lan.run_for(500)
+            self.lan.fill()
 
-@pytest.mark.parametrize("seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), *FIXED_SEEDS}))
-def test_no_address_is_leased_twice_and_no_wait_is_too_long(seed):
-    history = History(seed)
-    lan, rng = history.lan, history.rng
-    how = rng.choice(("cut", "cut", "noticed-cut", "noticed-cut", "stop", "crash"))
-    history.serve_together()
-    for _ in range(rng.randrange(4)):
-        rng.choice((history.edit, history.edit_one_file))()
-    if rng.random() < 0.5:
-        history.serve_together()
-    if seed % 2:
-        history.undo_a_mistake()
-    history.fail(how)
-    for step in range(9):
-        if seed % 20 == 2 * step + 1:
-            history.undo_a_mistake()
-        history.go_on()
-        excessive = lan.excessive_waits()
-        assert not excessive, f"{excessive} after {how} {' '.join(history.steps)}"
-    for _ in range(2):
-        lan.run_for(500)
-        lan.arrive(RANGE_SIZE)
-    assert lan.duplicates == [], (how, history.steps)
+
+def histories():
+    for layout, fixed in (("pair", FIXED_SEEDS), ("mesh", MESH_SEEDS), ("single", ())):
+        for seed in sorted({*range(FIRST_SEED, LAST_SEED + 1), *fixed}):
+            is_repeated = seed not in fixed and seed >= FIRST_SEED + 6
+            yield pytest.param(layout, seed, marks=[pytest.mark.repetition] * is_repeated)
+
+
+@pytest.mark.parametrize(("layout", "seed"), list(histories()))
+def test_no_address_is_leased_twice_and_no_wait_is_too_long(layout, seed):
+    history = History(layout, seed)
+    history.play()
+    assert history.lan.withheld_too_long() == [], history.steps
+    assert history.lan.duplicates == [], history.steps
+
+
+@pytest.mark.parametrize("layout", ["pair", "mesh"])
+@pytest.mark.parametrize("factor", [1, 10])
+def test_the_judge_catches_a_tenfold_timer(layout, factor):
+    history = History(layout, 0)
+    history.lan.reconfigure(peer_down_after_s=factor * (2 * longest_dynamic_s(history.lan.shared_config()) + 100))
+    history.fail("cut")
+    assert bool(history.lan.withheld_too_long()) == (factor > 1)
+
+
+@pytest.mark.interpreted
+@pytest.mark.parametrize("layout", ["pair", "mesh"])
+@pytest.mark.parametrize("is_year_kept", [False, True])
+def test_the_judge_catches_an_undone_year_that_still_counts(layout, is_year_kept, monkeypatch):
+    history = History(layout, 0)
+    if is_year_kept:
+        monkeypatch.setattr(Terms, "is_lowered_by", lambda terms, seconds: False)
+        monkeypatch.setattr(Terms, "change", lambda terms, seconds, now, ends=None: keep_highest(terms, seconds))
+    history.undo_a_mistake()
+    history.fail("cut")
+    assert bool(history.lan.withheld_too_long()) == is_year_kept
+
+
+def keep_highest(terms, seconds):
+    terms.seconds = {key: max(term_s, terms.seconds.get(key, 0)) for key, term_s in seconds.items()}

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import statistics
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ..addresses import as_text
 from ..client import Client
@@ -22,6 +22,8 @@ DEAD_SHARE = 0.1  # of the nodes, which fail for good
 DISTRICT_SHARE = 0.25  # of the nodes, which lose power together
 ONE_WAY_SHARE = 0.25  # of the nodes, each of which one other node does not hear
 RECONNECT_S = 10.0  # within which a device notices that its node has gone or returned
+CLOCK_SET_AFTER_S = (600.0, 1800.0)  # after a boot, at the earliest and latest
+CLOCK_STEPS_S = (3600.0, 200 * 86400.0)  # a router boots with the time of its last write, or of its firmware
 AFTERMATH_S = 600.0  # without new faults, at the end
 
 
@@ -34,6 +36,7 @@ class Plan:
     power_cut_s: float
     one_way_s: float
     move_s: float  # the mean time until a visitor roams, or leaves and is replaced
+    sets_clocks: bool = False
 
 
 FULL = Plan(10200, ((60, 0.5), (300, 0.05), (1500, 0.25), (7200, 0.1)), power_cut_s=1800, one_way_s=1200, move_s=900)
@@ -47,6 +50,7 @@ class LivedIn:
         self._mesh = mesh
         self._plan = plan
         self._rng = mesh.stream("lived-in")
+        self._clocks = mesh.stream("clocks")
         self._nodes = range(mesh.setup.nodes)
         self._outages = Counter[int]()  # by node: how many faults keep it off
 
@@ -115,8 +119,15 @@ class LivedIn:
         if self._outages[node]:
             return
         self._mesh.boot_diskless(node)
+        if self._plan.sets_clocks:
+            self._mesh.engine.after(self._clocks.uniform(*CLOCK_SET_AFTER_S), self._set_clock, node)
         for client in self._mesh.clients_at(node):
             self._mesh.engine.after(self._rng.uniform(1, RECONNECT_S), self._reconnect, client, node)
+
+    def _set_clock(self, node: int) -> None:
+        step_s = self._clocks.choice(CLOCK_STEPS_S)
+        self._mesh.note(f"n{node} sets its clock forward by {step_s:.0f} s")
+        self._mesh.hosts[node].step_wall_clock(step_s)
 
     def _reconnect(self, client: Client, node: int) -> None:
         if not self._outages[node]:
@@ -145,6 +156,11 @@ def lived_in(run: Run, plan: Plan = FULL) -> dict[str, float]:
     mesh.take_traffic()
     LivedIn(mesh, plan).play()
     return service_figures(mesh) | mesh.take_traffic().figures(per=plan.faults_s + AFTERMATH_S)
+
+
+def routers(run: Run, plan: Plan = FULL) -> dict[str, float]:
+    """Like :func:`lived_in`, with clocks that are set late after each boot, and a key unless some nodes are classic."""
+    return lived_in(replace(run, has_key=run.kind == "ours"), replace(plan, sets_clocks=True))
 
 
 def service_figures(mesh: Mesh) -> dict[str, float]:

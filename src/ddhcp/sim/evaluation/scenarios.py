@@ -10,12 +10,14 @@ from functools import partial
 
 from ...core.config import DEFAULT_BLOCK_BITS
 from . import single_events
-from .lived_in import SHORT, lived_in
+from .lived_in import SHORT, lived_in, routers
 from .mesh import Run
 
 SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "lived-in": lived_in,
-    "short": partial(lived_in, plan=SHORT),
+    "routers": routers,
+    "short": partial(routers, plan=SHORT),
+    "classic-returns": single_events.classic_returns,
     "life-cycle": single_events.life_cycle,
     "renewals": single_events.renewals,
     "renewals-b5": partial(single_events.renewals, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),

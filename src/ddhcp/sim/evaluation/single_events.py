@@ -137,3 +137,26 @@ def common_boot(run: Run) -> dict[str, float]:
     mesh.let_arrive(mesh.clients.values(), TOGETHER_S)
     mesh.run_for(mesh.setup.lease_s)
     return service_figures(mesh) | mesh.take_traffic().figures()
+
+
+def classic_returns(run: Run) -> dict[str, float]:
+    """Cut a node off for longer than a lease, while some of its devices have roamed. Newcomers follow its return.
+
+    The node is the classic one that wins most disputes. Without a classic node, it is the last.
+    """
+    mesh = Mesh(run)
+    mesh.start()
+    mesh.populate()
+    others = [host.number for host in mesh.ddhcp_hosts()]
+    node = max(mesh.hosts, key=lambda number: (number not in others, number))
+    elsewhere = min(others, default=0)
+    for client in mesh.clients_at(node)[1::2]:
+        mesh.connect(client, elsewhere)
+    mesh.run_for(SETTLE_S)
+    mesh.split([node], 3 * mesh.setup.lease_s)
+    mesh.run_for(3 * mesh.setup.lease_s + SETTLE_S)
+    for client in mesh.clients.values():
+        if client.number % run.nodes == elsewhere:
+            mesh.replace_device(client, node)
+    mesh.run_for(mesh.setup.lease_s)
+    return service_figures(mesh)
