@@ -92,5 +92,6 @@ nav:
       - explanation/performance.md
   - Development:
       - development/index.md
+      - development/safety.md
       - development/simulator.md
       - development/evaluation.md
