@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 from dataclasses import replace
 from types import SimpleNamespace
@@ -12,9 +13,9 @@ from ddhcp.core import events as e
 from ddhcp.daemon.names import messages
 from ddhcp.daemon.names.config import NamesConfig
 from ddhcp.daemon.names.exchange import NameExchange
-from ddhcp.daemon.names.leases import LocalLeases
+from ddhcp.daemon.names.leases import LocalLeases, NamedLease
 from ddhcp.daemon.names.notices import PAUSES_S
-from ddhcp.daemon.names.poller import NOTICE_LIFETIME_S
+from ddhcp.daemon.names.poller import NOTICE_LIFETIME_S, PeerPoller
 from ddhcp.daemon.names.service import NameService
 from ddhcp.dhcp import constants as c
 from support.roaming_helpers import CONFIG, SERVER_ID, lease, message
@@ -218,3 +219,32 @@ def test_a_contested_name_follows_its_holder_everywhere(make_mesh, publishers):
     mesh.renew(first)
     mesh.live(90)
     assert (mesh.names(first), mesh.names(second)) == ({"pc7"}, {None})
+
+
+@pytest.mark.parametrize("is_owner_alive", [False, True])
+def test_a_name_that_a_replica_drops_stays_only_if_its_owner_confirms_it(is_owner_alive):
+    phone = NamedLease(9, "phone", bytes(6))
+    listed = {b"owner": (phone,), b"replica": (phone,)}
+
+    def notify(peer):
+        poller.note(peer, messages.Notice(messages.digest_of_leases(listed[peer]), 0), 0)
+
+    def answer(peer, request):
+        if peer in listed:
+            notify(peer)
+            poller.receive(peer, messages.NamesReply(request.number, 0, listed[peer]), 0)
+
+    def names_of_owner():
+        listings = poller.poll([b"owner", b"replica"], [], 0)
+        while poller.deadline() < math.inf:
+            poller.run(poller.deadline())
+        return [each.label for each in listings.unwrapped()[b"owner"]]
+
+    poller = PeerPoller(answer)
+    poller.follow([SimpleNamespace(address=peer, incarnation=b"") for peer in listed], LEASE_S, 0)
+    assert names_of_owner() == ["phone"]
+    listed[b"replica"] = ()
+    notify(b"replica")
+    if not is_owner_alive:
+        del listed[b"owner"]
+    assert [names_of_owner(), names_of_owner()] == [["phone"], ["phone"] * is_owner_alive]

@@ -47,6 +47,10 @@ class _Listing:
     leases: list[NamedLease] = field(default_factory=list)
     digest: int = 0
     follows_notice: bool = True  # a notice came before its first page
+    doubted: set[int] = field(default_factory=set)  # addresses that another peer has ceased to list since
+
+    def addresses(self) -> set[int]:
+        return {lease.address for lease in self.leases}
 
 
 @dataclass(slots=True)
@@ -60,7 +64,9 @@ class _Source:
 
     @property
     def is_unchanged(self) -> bool:
-        return self.notice is not None and self.listing is not None and self.notice.listing == self.listing.digest
+        if self.notice is None or self.listing is None:
+            return False
+        return self.notice.listing == self.listing.digest and not self.listing.doubted
 
 
 class PeerPoller:
@@ -141,6 +147,7 @@ class PeerPoller:
     ) -> Listings:
         """End a round: back off from silent peers, keep the listings of those with notices, and queue the rankings."""
         self._has_round_ended = True
+        self._review_kept(asked, fetched)
         messages = list(ranking_messages(rankings))
         for peer in asked:
             failures, _ = self._backoff.pop(peer, (0, 0))
@@ -153,6 +160,23 @@ class PeerPoller:
         listings = {peer: listing.leases for peer, listing in (self._kept() | fetched).items()}
         self._listed = sum(map(len, listings.values()))
         return listings
+
+    def _review_kept(self, asked: list[NodeIdentity], fetched: dict[NodeIdentity, _Listing]) -> None:
+        """Have a lease confirmed that one peer has ceased to list and another has listed; without a reply, drop it.
+
+        Example: a client releases its lease at a replica, before this node has noticed the owner's death.
+        """
+        kept = self._kept()
+        dropped: set[int] = set()
+        for peer in kept.keys() & asked:
+            before = kept[peer]
+            if peer in fetched:
+                dropped |= before.addresses() - fetched[peer].addresses()
+            else:
+                before.leases = [lease for lease in before.leases if lease.address not in before.doubted]
+        if dropped:
+            for listing in kept.values():
+                listing.doubted |= dropped & listing.addresses()
 
     def _kept(self) -> dict[NodeIdentity, _Listing]:
         return {peer: source.listing for peer, source in self._sources.items() if source.listing is not None}
