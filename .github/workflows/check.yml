@@ -1,4 +1,4 @@
-# Checks every change, and builds the packages of a tag. The slow tests are left to .ci/run.
+# Runs the quick checks for every change. For a tag, runs every test and keeps the tested packages.
 name: Check
 
 on:
@@ -16,7 +16,7 @@ env:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 180
     container:
       image: debian:12 # the oldest system that the packages are for
       options: --privileged --init # the tests create namespaces, and wait for daemons to be reaped
@@ -39,9 +39,15 @@ jobs:
       - run: make lint types site sim
       - name: Allow user namespaces, which the runner's Ubuntu restricts
         run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-      - run: tools/as-user make demo test
+      - if: github.ref_type != 'tag'
+        run: tools/as-user make demo test
       - if: github.ref_type == 'tag'
-        run: make deb wheel COMPILE_FOR=all
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - if: github.ref_type == 'tag'
+        run: make test-all
       - if: github.ref_type == 'tag'
         uses: actions/upload-artifact@v4
         with:
