@@ -72,6 +72,8 @@ def test_a_failed_build_names_make_venv(clone: Path) -> None:
 
 
 def test_a_command_that_needs_no_library_builds_nothing(clone: Path) -> None:
+    (clone / ".venv/bin").mkdir(parents=True)  # left by a failed build; its Python would hide the system's packages
+    (clone / ".venv/bin/python").symlink_to(shutil.which("false"))
     result = with_make(clone, "false", "./ddhcp --version; ./network-test --help")
     assert (result.returncode, result.stderr) == (0, "")
 
