@@ -32,7 +32,7 @@ class Devices:
 
     def __init__(self, realms: int, destinations: Callable[[int | None], Sequence[int]]) -> None:
         self._destinations = destinations
-        self._random = random.Random()
+        self._random = random.Random(0)  # every visit sees the same moves
         self._lock = threading.Lock()
         self._groups = [ClientGroup(layout.realm_bridge(realm), ()) for realm in range(realms)]
         self._places: dict[str, int] = {}
