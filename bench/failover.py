@@ -22,13 +22,13 @@ from subprocess import Popen
 
 from rich.console import Console
 from rich.table import Table
+from tests.support.testbed.lan import Lan, new_clients
+from tests.support.testbed.mesh import Mesh
 
 from bench import kea
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
-from ddhcp.testbed.lan import Lan, new_clients
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import Mesh
 
 CLIENTS = 20
 CLIENT_INTERVAL_S = 5.0  # between new clients

@@ -9,10 +9,11 @@ import sys
 import time
 from dataclasses import asdict
 
+from tests.support.testbed.mesh import Mesh
+
 from bench.network import inside
 from bench.servers import classic_program
 from ddhcp.testbed import kernel, lifecycle
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import BUILTIN
 
 READY_S = 90.0

@@ -25,6 +25,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from tests.support.testbed.mesh import GRANTED
+
 from bench.network import CLIENTS_END, inside, realms
 from bench.servers import ADDRESS, INTERFACE, SWARM_INTERFACE
 from ddhcp.dhcp import DecodeError, Message, parse_udp_frame
@@ -33,7 +35,6 @@ from ddhcp.store.database import SqliteStore
 from ddhcp.system.clock import boot_time
 from ddhcp.testbed import kernel
 from ddhcp.testbed.dhcpclient import DhcpClient, ServerReply
-from ddhcp.testbed.mesh import GRANTED
 
 CLIENTS = 300
 LEASE_S = 120

@@ -25,15 +25,15 @@ from subprocess import Popen
 
 from rich.console import Console
 from rich.table import Table
+from tests.support.testbed.lan import new_clients
+from tests.support.testbed.mesh import Mesh
+from tests.support.testbed.pair import SERVERS, DdhcpPair, Pair
 
 from bench import kea
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
-from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import Mesh
-from ddhcp.testbed.pair import SERVERS, DdhcpPair, Pair
 
 TIMEOUT_S = 180.0  # three times Kea's default max-response-delay
 WARM_UP_S = 10.0  # outages hit servers in steady state, not in their first seconds

@@ -12,11 +12,11 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
+from tests.support.testbed.mesh import Mesh
+from tests.support.testbed.sites import Sites
 
 from bench.loadgen import process_cpu_s
 from ddhcp.testbed import kernel
-from ddhcp.testbed.mesh import Mesh
-from ddhcp.testbed.sites import Sites
 
 READY_S = 200.0
 SETTLE_S = 60.0

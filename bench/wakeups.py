@@ -12,10 +12,11 @@ import time
 from collections import Counter
 from pathlib import Path
 
+from tests.support.testbed.lan import Lan, new_clients
+from tests.support.testbed.mesh import Mesh
+
 from bench.loadgen import with_children
 from ddhcp.testbed import kernel, layout
-from ddhcp.testbed.lan import Lan, new_clients
-from ddhcp.testbed.mesh import Mesh
 
 CLIENTS = 20
 SETTLE_S = 40.0  # until discovery and the probes of spare addresses are over

@@ -17,7 +17,7 @@ import pytest
 
 from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import Mesh
+from support.testbed.mesh import Mesh
 
 pytest_plugins = ["support.prerequisites", "support.repetitions", "support.seeds", "support.write_guard"]
 

@@ -1,6 +1,6 @@
 """Take the screenshots in docs/images from a running testbed.
 
-Usage (as root): python tools/pictures.py. Needs Debian's chromium, and takes a quarter of an hour.
+Usage (as root): python -m tools.pictures. Needs Debian's chromium, and takes a quarter of an hour.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from pathlib import Path
 from playwright.sync_api import sync_playwright
 from rich.console import Console
 from rich.text import Text
+from tests.support.testbed.mesh import Mesh
 
 from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE
 from ddhcp.core import dotted
@@ -31,7 +32,6 @@ from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import Mesh
 
 ROOT = Path(__file__).resolve().parent.parent
 IMAGES = ROOT / "docs" / "images"

@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import ROUTER, TIMEOUT_S, Switch
 from support.receivers import MailServer, WebServer
+from support.testbed.lan import new_clients
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

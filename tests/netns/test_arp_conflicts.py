@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from ddhcp.testbed import kernel, layout
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.netns
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from ddhcp.dhcp import constants as c
-from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import TIMEOUT_S, Host, Switch
 from support.setup_site import FIRST, SECOND, clients, resolve, switch
+from support.testbed.pair import has_lost_lease
 
 __all__ = ["switch"]
 pytestmark = [pytest.mark.netns, pytest.mark.slow]

@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from ddhcp.testbed import kernel
-from ddhcp.testbed.lan import new_clients
-from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import ROUTER, TIMEOUT_S, Host, Switch
+from support.testbed.lan import new_clients
+from support.testbed.pair import has_lost_lease
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

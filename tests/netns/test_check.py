@@ -13,9 +13,9 @@ import dns.message
 import dns.rcode
 import pytest
 
-from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import ROUTER, TIMEOUT_S, Switch
+from support.testbed.lan import new_clients
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -18,8 +18,8 @@ import pytest
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import ClientGroup
-from ddhcp.testbed.lan import new_clients
-from ddhcp.testbed.mesh import Mesh
+from support.testbed.lan import new_clients
+from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

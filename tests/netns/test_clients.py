@@ -22,9 +22,9 @@ from ddhcp.core.pool import dotted
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.main import main as network_test
-from ddhcp.testbed.mesh import GRANTED, Capture, Mesh
 from ddhcp.testbed.programs import DHCLIENT, DHCPCD, REAL_PROGRAMS, UDHCPC, Program
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import GRANTED, Capture, Mesh
 
 pytestmark = pytest.mark.netns
 

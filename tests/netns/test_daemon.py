@@ -15,10 +15,10 @@ import pytest
 
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import DDHCP, Node
 from ddhcp.testbed.programs import DHCLIENT
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.netns
 

@@ -18,9 +18,9 @@ from ddhcp.core import dotted
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.forwarder import Forwarder
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from support.browser import PHONE, chromium, device_row, go, press, visit
+from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -18,13 +18,13 @@ import pytest
 
 from ddhcp.core.ipv6.binding import read_binding
 from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import MAIN, Node, enter_realm
 from ddhcp.testbed.waiting import wait_until
 from support import releases
 from support.clients6 import PROGRAMS, Client, prefix_of
 from support.daemons6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 from support.ipv6_site import Site, link_local, mac, open_site
+from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.slow
 

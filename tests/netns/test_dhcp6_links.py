@@ -34,9 +34,9 @@ from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.dhcp.keys import ia_chaddr, ia_identity
 from ddhcp.dhcp6 import Message, Relay
 from ddhcp.testbed import kernel
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
 from support.ipv6_site import Site, link_local, mac, open_site
+from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.needs("ip")
 

@@ -19,11 +19,11 @@ from ddhcp.ctl.connection import ask
 from ddhcp.dhcp6 import Message
 from ddhcp.dhcp6 import constants as c
 from ddhcp.settings.schema import MAX_CLIENT_INTERFACES
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import Node
 from support.clients6 import PROGRAMS, Client, prefix_of
 from support.daemons6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 from support.ipv6_site import Site, mac, open_site
+from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.slow
 

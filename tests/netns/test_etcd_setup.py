@@ -16,10 +16,10 @@ from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.daemon.registry import Etcd, EtcdError
 from ddhcp.testbed import layout
-from ddhcp.testbed.mesh import Mesh
-from ddhcp.testbed.sites import Sites
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
+from support.testbed.mesh import Mesh
+from support.testbed.sites import Sites
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -1,6 +1,6 @@
 """Fault injection with real daemons and clients: no fault may give an address to two clients.
 
-:mod:`ddhcp.testbed.audit` checks the clients' own records. The block timeout is 4 s, so a 9 s fault would cause
+:mod:`support.testbed.audit` checks the clients' own records. The block timeout is 4 s, so a 9 s fault would cause
 duplicates if nodes relied on that timeout alone.
 """
 
@@ -18,12 +18,13 @@ from pathlib import Path
 import pytest
 
 from ddhcp.core.pool import dotted
-from ddhcp.testbed import audit, layout
+from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
-from ddhcp.testbed.faults import WallClock, frozen, multicast_loss, one_way, partition, share_node_id
-from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import REAL_PROGRAMS
 from ddhcp.testbed.waiting import wait_until
+from support.testbed import audit
+from support.testbed.faults import WallClock, frozen, multicast_loss, one_way, partition, share_node_id
+from support.testbed.mesh import GRANTED, Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

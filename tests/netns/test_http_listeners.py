@@ -15,10 +15,10 @@ import pytest
 
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS, MAX_PER_HOST
 from ddhcp.testbed import kernel, layout
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.network import NETNS_DIRECTORY
 from ddhcp.testbed.waiting import wait_until
 from support.certificates import make_certificate
+from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.netns
 

@@ -11,10 +11,10 @@ import pytest
 
 from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import DhcpClient
-from ddhcp.testbed.lan import Lan, new_clients
-from ddhcp.testbed.mesh import Mesh
-from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.lan import Lan, new_clients
+from support.testbed.mesh import Mesh
+from support.testbed.pair import has_lost_lease
 
 pytestmark = pytest.mark.netns
 

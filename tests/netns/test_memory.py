@@ -23,8 +23,8 @@ import pytest
 from ddhcp.daemon.api.declarations import COMMANDS
 from ddhcp.daemon.http.kea.commands import READING
 from ddhcp.daemon.http.routes import ENDPOINTS, PREFIX
-from ddhcp.testbed.lan import new_clients
 from support.hosts import Switch
+from support.testbed.lan import new_clients
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -16,8 +16,8 @@ import pytest
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

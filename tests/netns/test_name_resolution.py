@@ -17,11 +17,11 @@ from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import GRANTED, Mesh
-from ddhcp.testbed.pair import SERVERS, DdhcpPair
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
 from support.name_servers import PATIENCE_S, NameServer, is_serving
+from support.testbed.mesh import GRANTED, Mesh
+from support.testbed.pair import SERVERS, DdhcpPair
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

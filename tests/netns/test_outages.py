@@ -17,9 +17,9 @@ from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import Mesh
-from ddhcp.testbed.pair import SERVERS, DdhcpPair
 from support import releases
+from support.testbed.mesh import Mesh
+from support.testbed.pair import SERVERS, DdhcpPair
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -17,14 +17,14 @@ from ddhcp import __version__
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
-from ddhcp.testbed.lan import new_clients
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import Node, enter_realm
-from ddhcp.testbed.pair import SERVERS, DdhcpPair, has_lost_lease
-from ddhcp.testbed.sites import Sites
 from ddhcp.testbed.waiting import wait_until
 from support import releases
 from support.machine import run
+from support.testbed.lan import new_clients
+from support.testbed.mesh import Mesh
+from support.testbed.pair import SERVERS, DdhcpPair, has_lost_lease
+from support.testbed.sites import Sites
 
 pytestmark = pytest.mark.netns
 

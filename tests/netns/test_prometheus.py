@@ -23,9 +23,9 @@ from ddhcp.dhcp6 import Ia, Message
 from ddhcp.dhcp6.constants import OPT_CLIENT_ID, OPT_IA_NA, SOLICIT
 from ddhcp.testbed import layout
 from ddhcp.testbed.forwarder import Forwarder
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

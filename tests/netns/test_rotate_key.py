@@ -7,10 +7,10 @@ from contextlib import closing
 
 import pytest
 
-from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import TIMEOUT_S, Host, Switch
 from support.setup_site import FIRST, SECOND, clients, switch
+from support.testbed.pair import has_lost_lease
 
 __all__ = ["switch"]
 pytestmark = [pytest.mark.netns, pytest.mark.slow]

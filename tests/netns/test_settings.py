@@ -16,10 +16,10 @@ import pytest
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import ask
 from ddhcp.testbed import kernel
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import Node
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.netns
 

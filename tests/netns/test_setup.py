@@ -19,11 +19,11 @@ import pytest
 
 from ddhcp.dhcp import constants as c
 from ddhcp.testbed import kernel
-from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import NAME_SERVER, ROUTER, TIMEOUT_S, Host, Switch
 from support.machine import run
 from support.setup_site import FIRST, SECOND, Client, clients, resolve, switch
+from support.testbed.pair import has_lost_lease
 
 __all__ = ["switch"]  # fixtures
 

@@ -13,9 +13,9 @@ import pytest
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.swarm import MULTICAST_PORT, UNICAST_PORT, is_sealed
 from ddhcp.swarm.identity import is_enveloped, open_envelope
-from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import GRANTED, Mesh
 
 pytestmark = pytest.mark.netns
 

@@ -15,10 +15,10 @@ import pytest
 
 from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.daemon_client import Daemon
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
 from support import releases
+from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

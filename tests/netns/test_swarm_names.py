@@ -20,13 +20,13 @@ from ddhcp.daemon.names.table import Name
 from ddhcp.dhcp import Message
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
-from ddhcp.testbed.lan import Lan
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.nodes import Node
 from ddhcp.testbed.programs import UDHCPC, Program
 from ddhcp.testbed.waiting import wait_until
 from support.name_servers import PATIENCE_S, NameServer, dig, is_serving
+from support.testbed.lan import Lan
+from support.testbed.mesh import GRANTED, Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -17,9 +17,9 @@ from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.layout import realm_bridge
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
 from support.browser import PHONE, chromium, confirm, device_row, fill, go, review, visit
+from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 TOKEN = "a-token-that-nobody-guesses"

@@ -18,11 +18,11 @@ from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp_client import ClientState
 from ddhcp.testbed.dhcpclient import DhcpClient
-from ddhcp.testbed.lan import Lan, new_clients
-from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.nodes import Node
 from ddhcp.testbed.programs import REAL_PROGRAMS, UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.lan import Lan, new_clients
+from support.testbed.mesh import GRANTED, Mesh
 
 pytestmark = pytest.mark.netns
 

@@ -12,11 +12,11 @@ import pytest
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import ask
 from ddhcp.testbed import layout
-from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import UDHCPC
-from ddhcp.testbed.sites import Sites
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
+from support.testbed.mesh import GRANTED, Mesh
+from support.testbed.sites import Sites
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from ddhcp.testbed import layout
-from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.nodes import enter_realm
 from ddhcp.testbed.programs import REAL_PROGRAMS, UDHCPC
 from ddhcp.testbed.waiting import wait_until
 from support.seeds import new_mac
+from support.testbed.mesh import GRANTED, Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 
 from ddhcp.dhcp import constants as c
-from ddhcp.testbed.lan import new_clients
-from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support import setup_site
 from support.hosts import ROUTER, TIMEOUT_S, Host, Switch
 from support.receivers import WebServer
+from support.testbed.lan import new_clients
+from support.testbed.pair import has_lost_lease
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

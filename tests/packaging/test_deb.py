@@ -20,12 +20,12 @@ import pytest
 
 from ddhcp.testbed import kernel
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
-from ddhcp.testbed.lan import new_clients
-from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import Switch
 from support.machine import Machine, NoInit, run
 from support.seeds import new_mac
+from support.testbed.lan import new_clients
+from support.testbed.pair import has_lost_lease
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

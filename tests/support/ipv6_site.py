@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ddhcp.testbed import kernel, layout
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import enter_realm
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.mesh import Mesh
 
 
 def mac(machine: int, link: int = 0) -> str:

@@ -12,8 +12,8 @@ import pytest
 
 from ddhcp.dhcp import Message
 from ddhcp.testbed.dhcpclient import DhcpClient, ServerReply
-from ddhcp.testbed.lan import new_clients
 from support.hosts import TIMEOUT_S, Switch
+from support.testbed.lan import new_clients
 
 FIRST, SECOND = "192.168.1.2", "192.168.1.3"
 

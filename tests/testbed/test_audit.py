@@ -10,7 +10,8 @@ import pytest
 
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.testbed.audit import (
+from ddhcp.testbed.dhcpclient import LeaseChange
+from support.testbed.audit import (
     TOLERANCE_S,
     LeasePeriod,
     LeaseRecord,
@@ -20,7 +21,6 @@ from ddhcp.testbed.audit import (
     duplicate_assignments,
     holdings,
 )
-from ddhcp.testbed.dhcpclient import LeaseChange
 
 MINE, YOURS = "10.0.0.8", "10.0.0.9"
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.testbed.audit import LeaseRecord
 from support.soak.failures import FailureLog, LeaseTracker
 from support.soak.nodes import GROWTH_BYTES, GROWTH_FILES, LOG_PROBLEM, ResourceSamples
 from support.soak.outages import lease_losses
+from support.testbed.audit import LeaseRecord
 
 ROOT = Path(__file__).resolve().parents[2]
 MINE, YOURS = "10.0.0.8", "10.0.0.9"

@@ -12,11 +12,12 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from ddhcp.testbed import audit, hook, kernel
+from ddhcp.testbed import hook, kernel
 from ddhcp.testbed.links import Netlink
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.network import TestbedError
-from ddhcp.testbed.pair import DdhcpPair
+from support.testbed import audit
+from support.testbed.mesh import Mesh
+from support.testbed.pair import DdhcpPair
 
 from . import REALMS
 from .failures import FailureLog, LeaseTracker

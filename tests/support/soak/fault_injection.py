@@ -10,8 +10,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from ddhcp.testbed.faults import WallClock, frozen, multicast_loss, one_way, partition
-from ddhcp.testbed.mesh import Mesh
+from support.testbed.faults import WallClock, frozen, multicast_loss, one_way, partition
+from support.testbed.mesh import Mesh
 
 DAY_S = 86_400
 LOST_PERCENT = 30

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from ddhcp.core.state.context import CLAIM_SLACK_S
-from ddhcp.testbed.faults import WallClock
-from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import Node
 from ddhcp.testbed.waiting import wait_until
+from support.testbed.faults import WallClock
+from support.testbed.mesh import Mesh
 
 from . import LEASE_S, REALMS
 from .failures import FailureLog

@@ -10,10 +10,11 @@ import random
 import time
 from collections.abc import Callable, Sequence
 
-from ddhcp.testbed import audit, faults, programs
+from ddhcp.testbed import programs
 from ddhcp.testbed.dhcpclient import DhcpClient
-from ddhcp.testbed.mesh import GRANTED
-from ddhcp.testbed.pair import SERVERS, DdhcpPair
+from support.testbed import audit, faults
+from support.testbed.mesh import GRANTED
+from support.testbed.pair import SERVERS, DdhcpPair
 
 from .failures import FailureLog
 

@@ -6,8 +6,8 @@ import random
 import time
 
 from ddhcp.testbed import programs
-from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import DHCLIENT, Program
+from support.testbed.mesh import GRANTED, Mesh
 
 from . import LEASE_S, LEASE_TIMEOUT_S, REALMS
 from .failures import FailureLog, LeaseTracker

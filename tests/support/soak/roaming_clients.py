@@ -9,9 +9,10 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass
 
 from ddhcp.core.pool import dotted
-from ddhcp.testbed import audit, layout
+from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient, LeaseChange
-from ddhcp.testbed.mesh import GRANTED
+from support.testbed import audit
+from support.testbed.mesh import GRANTED
 
 from . import LEASE_TIMEOUT_S, REALMS
 from .failures import FailureLog, LeaseTracker

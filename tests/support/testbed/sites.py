@@ -10,9 +10,10 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from . import layout
+from ddhcp.testbed import layout
+from ddhcp.testbed.nodes import enter_realm
+
 from .mesh import Mesh
-from .nodes import enter_realm
 
 
 def _ip(*words: str) -> None:

@@ -17,9 +17,9 @@ from typing import Protocol
 
 from ddhcp.core.pool import dotted
 from ddhcp.dhcp import DecodeError, Message
+from ddhcp.testbed.clients import Clients
+from ddhcp.testbed.dhcpclient import LeaseChange
 
-from .clients import Clients
-from .dhcpclient import LeaseChange
 from .mesh import GRANTED
 
 ENDED = ("NAK", "RELEASE", "DECLINE")

@@ -16,10 +16,10 @@ import subprocess
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from . import layout
-from .links import Netlink
-from .network import Network, TestbedError
-from .nodes import Node
+from ddhcp.testbed import layout
+from ddhcp.testbed.links import Netlink
+from ddhcp.testbed.network import Network, TestbedError
+from ddhcp.testbed.nodes import Node
 
 _TABLES = itertools.count()  # each fault has its own nftables table, so that faults can overlap
 _ANY_PORT = f"{layout.server_port(0)[:-1]}*"  # matches the bridge port of every node

@@ -13,14 +13,15 @@ from pathlib import Path
 from subprocess import Popen
 from typing import Any
 
+from ddhcp.control_protocol import commands
 from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.daemon_client import Daemon
+from ddhcp.testbed import kernel, layout
+from ddhcp.testbed.dhcpclient import DhcpClient
+from ddhcp.testbed.links import Netlink
 
-from ..control_protocol import commands
-from . import audit, kernel, layout
-from .dhcpclient import DhcpClient
+from . import audit
 from .lan import Lan, new_clients
-from .links import Netlink
 from .mesh import Mesh
 
 SERVERS = (0, 1)

@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
 from subprocess import Popen
 
-from . import kernel, layout
-from .dhcpclient import ClientGroup, DhcpClient
-from .links import Netlink
+from ddhcp.testbed import kernel, layout
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
+from ddhcp.testbed.links import Netlink
+from ddhcp.testbed.nodes import Node
+
 from .mesh import Mesh
-from .nodes import Node
 
 
 class Lan:

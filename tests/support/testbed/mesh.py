@@ -12,12 +12,12 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from . import kernel, layout
-from .clients import Clients, LeaseEvent
-from .network import Network, TestbedError
-from .nodes import Node
-from .programs import Program
-from .waiting import wait_until
+from ddhcp.testbed import kernel, layout
+from ddhcp.testbed.clients import Clients, LeaseEvent
+from ddhcp.testbed.network import Network, TestbedError
+from ddhcp.testbed.nodes import Node
+from ddhcp.testbed.programs import Program
+from ddhcp.testbed.waiting import wait_until
 
 GRANTED = ("BOUND", "RENEW", "REBIND", "REBOOT")  # dhclient's names for the events that follow an ACK
 
