@@ -87,6 +87,7 @@ def test_a_mesh_allows_for_renewals_at_the_one_node_that_has_not_lowered_its_lea
 @pytest.mark.parametrize("unedited", [1, 2])
 def test_a_mesh_allows_for_new_leases_at_the_one_node_that_has_not_lowered_its_lease_time(unedited):
     mesh = lived_in(lease_s=LONG_S)
+    reload(mesh, lead_time_s=LONG_S)  # which limits the new leases of a node that is cut off
     reload(mesh, {0, 1, 2} - {unedited}, lease_time_s=SHORT_S)
     mesh.arrive(0, 1, 2)
     mesh.live(30)
