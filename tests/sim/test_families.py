@@ -14,6 +14,7 @@ from ddhcp.sim.fault_injector import FaultInjector
 from ddhcp.sim.main import main
 from ddhcp.sim.options import build_parser, reproduce_command
 from ddhcp.sim.simulation import Simulation, world_for
+from support.repetitions import repeated_after
 
 
 def simulate(family: str, seed: int, until: float | None = None, **fixed: object) -> Simulation:
@@ -206,7 +207,7 @@ REGRESSIONS = {
 }
 
 
-@pytest.mark.parametrize("name", REGRESSIONS)
+@pytest.mark.parametrize("name", repeated_after(15, reversed(REGRESSIONS)))
 @pytest.mark.slow
 def test_a_seed_that_once_failed_passes(name: str) -> None:
     family, seed, fixed = REGRESSIONS[name]
