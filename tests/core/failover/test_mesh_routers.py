@@ -44,9 +44,10 @@ def test_a_node_that_hears_nobody_takes_even_a_very_long_step_for_a_pause():
     assert renew(mesh, 5) == set()
 
 
-def test_the_spare_blocks_of_an_unplugged_node_open_after_the_lead_time():
-    mesh = VirtualMesh(3, HOURLY)
-    mesh.reboot(1, 5, is_clean=False, has_disk=False)
+@pytest.mark.parametrize(("block_timeout_s", "off_s"), [(60, 5), (20, 300)], ids=["claims run on", "claims expire"])
+def test_the_spare_blocks_of_an_unplugged_node_open_after_the_lead_time(block_timeout_s, off_s):
+    mesh = VirtualMesh(3, replace(HOURLY, block_timeout_s=block_timeout_s))
+    mesh.reboot(1, off_s, is_clean=False, has_disk=False)
     mesh.live(LEAD_S + 30)
     assert fill(mesh) == SIZE
 

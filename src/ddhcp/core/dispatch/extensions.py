@@ -124,6 +124,7 @@ class ExtensionDispatcher:
             components.detector.on_handover(peer)
         if is_new and not peer.has_left:
             components.identity.on_peer_started(peer, now)
+            components.orphans.on_restarted(peer)
             components.roster.on_peer_started(now)
             components.directory.on_peer_started(peer, now)
             components.usage.tell(peer)

@@ -25,7 +25,7 @@ from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
 from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
-from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, Block, BlockEvent, BlockState
+from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, Block, BlockEvent, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
@@ -96,8 +96,6 @@ class Orphans(Component):
 
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
-        if block.owner_address == UNKNOWN_ADDRESS and block.is_relayed and block.timeout_s < MAX_TIMEOUT_S:
-            return block.claim_expires_at  # no owner prolongs the claim, and the relaying node has allowed for leases
         return min(self._full_leases_end_at(block), self._spare_leases_end_at(block))
 
     def _spare_leases_end_at(self, block: Block) -> float:
@@ -109,13 +107,14 @@ class Orphans(Component):
         owner = self._peers.get(block.owner_address)
         if owner is None or owner.restarted_at <= block.announced_at or not keeps_lead_time(owner):
             return math.inf
+        if owner.stopped_at > block.announced_at - TRANSIT_S:
+            return math.inf  # a stopping node releases its empty blocks, and its last claims have any length
         was_empty = not block.is_relayed and not signals_leases(block.timeout_s, context.config.block_timeout_s)
         if not was_empty or not context.is_replicated or not context.assumes_partition:
             return math.inf
         if any(self._may_be_lost_replica(peer, owner, block) for peer in self._peers if peer is not owner):
             return math.inf
-        ends_at = self._times.wait_ends_at(None, Loss(owner.restarted_at), block.index)
-        return max(block.claim_expires_at, ends_at)
+        return self._times.wait_ends_at(None, Loss(owner.restarted_at), block.index)
 
     @staticmethod
     def _may_be_lost_replica(peer: Peer, owner: Peer, block: Block) -> bool:
@@ -147,7 +146,7 @@ class Orphans(Component):
         owner = self._peers.get(block.owner_address)
         if owner is None or not self._context.assumes_partition or not Peers.may_be_ddhcp(owner, now):
             return 0.0
-        if not self.may_still_own(block):
+        if not self.may_still_own(block) or (owner.claims_at > owner.restarted_at and self.is_forgotten_spare(block)):
             return 0.0
         lease_s = max(self._context.longest_lease_s, self._times.longest_s(block.index))
         claim_lifetime_s = self._context.exclusion_s(self._owners_lease_s(block, lease_s))
@@ -177,6 +176,13 @@ class Orphans(Component):
     def is_adopting(self, block: Block, now: float) -> bool:
         """Return whether this node is claiming a block whose owner's claim expired, in order to renew its leases."""
         return block.state is BlockState.CLAIMING and block.orphan_until > now
+
+    def on_restarted(self, peer: Peer) -> None:
+        """Let a restarted peer's claims of empty blocks end with the lead time, unless the peer repeats them."""
+        if peer.address in self._table.claims_of:
+            for block in self._table.known.values():
+                if block.is_claimed_by(peer.address) and self.is_forgotten_spare(block):
+                    self._table.set_expiry(block, self.leases_end_at(block))
 
     def on_timed_out(self, block: Block, now: float) -> None:
         """Handle the timeout of a peer's block: keep it for an owner that may be alive, free it, or quarantine it."""
