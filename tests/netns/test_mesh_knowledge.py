@@ -18,7 +18,7 @@ from support import releases
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
-QUICK = ("-L", "-t", "1")
+QUICK = ("-L", "-t", "2")
 PATIENCE_S = 60
 
 
