@@ -11,9 +11,9 @@ import random
 import secrets
 import select
 import socket
-import subprocess
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
@@ -22,8 +22,8 @@ from bench.clients6 import ALL_SERVERS, SERVER_PORT, Clients6, MulticastLink
 from bench.closed_loop import ClosedLoop
 from bench.frames import mac
 from bench.mesh_tap import MeshTap
-from bench.network import PREFIX6, inside
-from bench.servers import ADDRESS, INTERFACE
+from bench.network import PREFIX6, dual_stack_realms
+from bench.servers import ADDRESS
 from bench.swarm import NODE, Swarm
 from ddhcp.core.config import DEFAULT_LEASE_TIME_S, DEFAULT_SPARE_LEASES
 from ddhcp.testbed import kernel, layout
@@ -96,17 +96,15 @@ class Devices:
         """Return the number of leases that the devices have."""
         return sum(map(bool, [*(client.address for client in self._clients), *self._clients6.addresses]))
 
+    def changes(self) -> Counter[str]:
+        """Count the DHCPv4 clients' events so far, such as RENEW."""
+        return Counter(change.reason for client in self._clients for change in client.changes)
+
     def close(self) -> None:
         """Close the sockets."""
         self._clients6.link.close()
         for group in self._groups:
             group.close()
-
-
-def _add_ipv6(node: int) -> None:
-    add = ["ip", "address", "add"]
-    subprocess.run(inside(node, [*add, f"{PREFIX6[1]}/64", "dev", INTERFACE, "nodad"]), check=True)
-    subprocess.run([*add, "fe80::dd/64", "dev", layout.realm_uplink(node), "nodad"], check=True)
 
 
 def _private_file(path: Path, text: str) -> Path:
@@ -124,20 +122,20 @@ def measure(nodes: int, has_features: bool, seconds: float, directory: Path) -> 
     flags = ["-F", str(file), "--key-file", str(key), "--name", f"node{NODE}"]
     if has_features:
         flags += ["--hosts-file", str(directory / f"{NODE}.hosts")]
-    with Swarm(nodes, directory, flags) as swarm:
-        for node in range(nodes):
-            _add_ipv6(node)
+    with Swarm(nodes, directory, flags, dual_stack_realms) as swarm:
         swarm.start_all(DEFAULT_SPARE_LEASES)
         tap = MeshTap(nodes)
         with closing(Devices(nodes)) as devices:
             devices.live(1.2 * seconds, tap)
             tap.take()
+            changes = devices.changes()
             cpu_s = swarm.cpu_s()
             devices.live(seconds, tap)
             traffic, _ = tap.take()
             files = [set(path.read_text().splitlines()[1:]) for path in directory.glob("*.hosts")]
             return {
                 "leases": devices.leases(),
+                **{f"DHCPv4 {reason}": count for reason, count in (devices.changes() - changes).items()},
                 "names in all hosts files": len(set.intersection(*files)) if len(files) == nodes else 0,
                 "CPU ms per node and second": 1000 * (swarm.cpu_s() - cpu_s) / nodes / seconds,
                 **{f"{name} a second": value for name, value in traffic.figures(seconds).items()},

@@ -123,3 +123,34 @@ def _give_address(realm: int, address: IPv4Address = ADDRESS.ip) -> None:
 def _ip(changes: Sequence[str], realm: int | None = None) -> None:
     namespace = [] if realm is None else ["-n", layout.node_namespace(realm)]
     subprocess.run(["ip", *namespace, "-batch", "-"], input="\n".join(changes), check=True, text=True)
+
+
+@contextmanager
+def dual_stack_realms(count: int) -> Iterator[Network]:
+    """Like :func:`realms`, with IPv6, for a few clients that answer ARP. Batches make this quick for many realms."""
+    network = Network()
+    _ip([f"link add {layout.SWARM_BRIDGE} up type bridge mcast_snooping 0"])
+    with network.locked():
+        for realm in range(count):
+            namespace = layout.node_namespace(realm)
+            network.namespaces.ensure(namespace)
+            port, uplink = layout.server_port(realm), layout.realm_uplink(realm)
+            outer = [
+                f"link add {port} up master {layout.SWARM_BRIDGE} type veth peer {SWARM_INTERFACE} netns {namespace}",
+                f"link add {uplink} up type veth peer {INTERFACE} netns {namespace}",
+                f"address add fe80::dd/64 dev {uplink} nodad",
+            ]
+            inner = [
+                *(f"link set {name} up" for name in ("lo", SWARM_INTERFACE, INTERFACE)),
+                f"address add {ADDRESS} dev {INTERFACE}",
+                f"address add {PREFIX6[1]}/{PREFIX6.prefixlen} dev {INTERFACE} nodad",
+            ]
+            _ip(outer)
+            _ip(inner, realm)
+    try:
+        yield network
+    finally:
+        for realm in range(count):
+            _ip([f"link delete {name}" for name in (layout.server_port(realm), layout.realm_uplink(realm))])
+            network.namespaces.remove(layout.node_namespace(realm))
+        _ip([f"link delete {layout.SWARM_BRIDGE}"])

@@ -7,6 +7,8 @@ import subprocess
 import sysconfig
 import time
 from collections import Counter
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -39,10 +41,16 @@ def quick_options(block_bits: int, spares: int) -> list[str]:
 class Swarm:
     """The network for ``count`` daemons, each with its own client link. Files go to ``directory``."""
 
-    def __init__(self, count: int, directory: Path, options: list[str]) -> None:
+    def __init__(
+        self,
+        count: int,
+        directory: Path,
+        options: list[str],
+        network: Callable[[int], AbstractContextManager[object]] = realms,
+    ) -> None:
         self._directory = directory
         self._options = options
-        self._realms, self._network = range(count), realms(count)
+        self._realms, self._network = range(count), network(count)
         self._nodes: list[subprocess.Popen[bytes]] = []
         self._stopped_cpu_s = 0.0
 
