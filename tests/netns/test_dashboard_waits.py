@@ -23,6 +23,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("isolated")]
 def test_the_pages_of_a_survivor_and_its_replacement_show_the_waits_of_their_status(lived_in: LivedInLan) -> None:
     survivor = lived_in.retire_after_service_alone()
     lived_in.join()
+    assert not all(lived_in.residents.boot(newcomer(number)) for number in range(100))
     with chromium() as browser:
         for server in (survivor, lived_in.servers[2]):
             (said,) = (x["text"] for x in server.json("status")["problems"] if x["name"] == "takeover-pending")

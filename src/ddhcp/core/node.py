@@ -81,7 +81,7 @@ class Node:
         self._own_blocks = components.own_blocks
         self._server = components.server
         self.inspect = Inspection(components)
-        self.subnets = SubnetInspection(components, self.inspect.slots)
+        self.subnets = SubnetInspection(components, self.inspect)
         self.service = ServiceInspection(components, self.inspect.slots)
         self._deadline = math.inf
         self._is_deadline_known = False

@@ -121,7 +121,7 @@ class ReplicaPeerView:
     ``is_heard``: it does not acknowledge this node's messages, but its own messages arrive.
     ``phase``: its state in the table of ``docs/reference/failover.md``.
     ``ends_s``: seconds until that state, or the wait for its leases, ends by itself; None if it does not.
-    ``sooner``: the subnets in which it is automatically declared down before ``ends_s``, each with the seconds left.
+    ``sooner``: always empty; it remains for programs that were written for version 0.8.
     ``locator``: its present address. ``withholds_s``: if the peer runs, the seconds until its own last wait ends.
     """
 

@@ -188,7 +188,7 @@ class Components(State):
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
         order = GrantOrder(self)
-        agreement = ExpiryAgreement(self, partners, waits, order, publisher)
+        agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher)
         merger = RecordMerger(self, order, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
         lease_times = self.lease_times = LeaseTimes(self, partners, authority, self.usage, claims, announcer)

@@ -196,7 +196,7 @@ def test_the_wait_that_is_forecast_after_a_power_cut_leaves_out_the_known_long_l
     set_lease_time(lan, SHORT_S)
     cut_power_of_both(lan, 1)
     lan.run_for(120)
-    forecast_s = lan.nodes[0].inspect.forecast.takeover(lan.now).by_command_s
+    forecast_s = lan.nodes[0].inspect.forecast.of_takeover([], None, lan.now).wait_s
     ends_at = lan.now + forecast_s
     lan.declare_down(1, at=0)
     (wait,) = lan.nodes[0].inspect.redundancy(lan.now).waits
@@ -211,7 +211,7 @@ def test_the_wait_that_is_forecast_for_the_second_of_two_dead_servers_allows_for
     lan.stopped.add(0)
     lan.kill(1)
     lan.declare_down(0, at=2)
-    ends_at = lan.now + lan.nodes[2].inspect.forecast.takeover(lan.now).by_command_s
+    ends_at = lan.now + lan.nodes[2].inspect.forecast.of_takeover([], None, lan.now).wait_s
     lan.declare_down(1, at=2)
     assert lan.now + lan.nodes[2].inspect.redundancy(lan.now).takeover_s == pytest.approx(ends_at)
 
@@ -280,16 +280,15 @@ def test_a_lease_time_that_was_raised_after_the_loss_of_a_store_prolongs_no_wait
     assert len(lan.arrive(SIZE)) == SIZE
 
 
-def test_the_status_names_the_timer_of_a_subnet_beside_that_of_the_longest_lease():
+def test_a_forecast_names_the_timer_of_its_subnet_and_the_status_that_of_the_longest_lease():
     phones = ClientClass("phones", mac_prefixes=(b"\4",), profile=Profile(lease_time_s=WEEK_S))
     lan = pair(policy=Policy(classes=(phones,)))
     lan.arrive(10)
     lan.kill(1)
     inspect = lan.nodes[0].inspect
     (partner,) = inspect.redundancy(lan.now).peers
-    ((_, ends_s),) = partner.sooner
     assert partner.ends_s > WEEK_S
-    assert inspect.forecast.of_release(lan.held[1], lan.now).timer_s == ends_s
+    ends_s = inspect.forecast.of_release(lan.held[1], lan.now).timer_s
     lan.run_for(ends_s - 1)
     assert not inspect.redundancy(lan.now).waits
     lan.run_for(2)

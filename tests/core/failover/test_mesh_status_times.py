@@ -47,13 +47,13 @@ def test_a_class_with_longer_leases_does_not_lengthen_the_timer_that_is_shown(no
     check_timer(mesh)
 
 
-@pytest.mark.parametrize(("nodes", "beginning"), [(2, "That server"), (3, "At the latest")])
-def test_the_status_allows_for_the_timer_of_another_survivor(nodes, beginning):
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_the_status_allows_for_the_timer_of_another_survivor(nodes):
     mesh = lived_in(nodes)
     mesh.stopped.add(0)
     mesh.run_for(SHORT_S)
     (dead,) = [peer for peer in Host(mesh, 1).ask("status")["redundancy"]["peers"] if peer["state"] != "up"]
-    assert dead["at_end"].startswith(beginning)
+    assert dead["at_end"].startswith("At the latest")
 
 
 @pytest.mark.parametrize(("how", "lost_s"), [(restart_cleanly, 10), (restart, MAX_SILENCE_STEP_S + MESH_CHECK_S)])

@@ -6,7 +6,6 @@ from itertools import count
 
 import pytest
 
-from ddhcp.console.durations import at_most
 from ddhcp.core import events as e
 from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Subnet, Subnet6
 from ddhcp.core.pool import Pool
@@ -211,13 +210,12 @@ def test_a_raise_after_a_death_moves_no_takeover():
     assert served(mesh, down_at) == served_without_an_edit(kill)
 
 
-def test_the_status_names_the_timer_of_each_subnet():
+def test_the_status_names_the_last_timer_of_all_subnets():
     mesh = Mesh()
     down_at = kill(mesh)
     mesh.live_until(mesh.now + 700)
     (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
-    named = [mesh.now + left_s for left_s in [*dict(dead.sooner).values(), dead.ends_s]]
-    assert named == pytest.approx(sorted(set(down_at.values())), abs=MARGIN_S)
+    assert mesh.now + dead.ends_s == pytest.approx(max(down_at.values()), abs=MARGIN_S)
 
 
 def test_a_forecast_names_the_timer_of_its_own_subnet():
@@ -239,4 +237,5 @@ def test_unanswered_clients_are_reported_with_a_wait_of_their_own_subnet():
     waits = [wait for wait in mesh.nodes[1].inspect.redundancy(mesh.now).waits if wait.reason != "renewals"]
     first_s = min(wait.ends_s for wait in waits if str(RELAYED) in wait.subnets)
     assert waits[-1].ends_s < first_s
-    assert f"for another {at_most(first_s)}," in str(problems(mesh, 1)["clients-unanswered"])
+    assert "as leases unknown to it may be running" in problems(mesh, 1)["clients-unanswered"]["text"]
+    assert mesh.nodes[1].subnets.supply.waits(mesh.now)[str(RELAYED)] == {str(RELAYED): pytest.approx(first_s)}

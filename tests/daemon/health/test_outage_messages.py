@@ -36,7 +36,7 @@ def lan():
 
 
 def test_the_status_says_what_happens_when_a_phase_ends(lan, capsys):
-    assert "That server is declared down in " in shown(Host(lan, 0).ask("status"), capsys)
+    assert "At the latest, that server is declared down in " in shown(Host(lan, 0).ask("status"), capsys)
     declare_down(lan)
     assert "The takeover is in " in shown(Host(lan, 0).ask("status"), capsys)
 

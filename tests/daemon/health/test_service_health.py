@@ -162,3 +162,16 @@ def test_the_options_show_the_lease_times_in_force(times, lines, capsys):
     assert lan.boot(1) == (times[0] or LEASE_S)
     console().print(views.options(Host(lan, 0).ask("options")))
     assert capsys.readouterr().out.splitlines()[: len(lines)] == lines
+
+
+def test_monitors_of_a_large_server_share_a_status_for_seconds_or_until_a_command(monkeypatch) -> None:
+    monkeypatch.setattr("ddhcp.daemon.health.status.BINDINGS_PER_S", 1)
+    lan = VirtualLan()
+    lan.arrive(10)
+    host = Host(lan, 0)
+    for refresh in (host.status, lambda: host.ask("end-wait"), lambda: lan.run_for(5)):
+        before = host.status()["redundancy"]["leases"]
+        lan.arrive(1)
+        assert host.ask("status", shared=True)["redundancy"]["leases"] == before
+        refresh()
+        assert host.ask("status", shared=True)["redundancy"]["leases"] == before + 1

@@ -540,6 +540,15 @@ def test_a_server_reports_an_address_that_it_cannot_keep(lan, addresses, said):
     assert [said in text for text in warnings(lan, "own-address")] == ([True] if said else [])
 
 
+def test_a_server_does_not_miss_its_address_in_a_subnet_that_was_removed(lan):
+    server = lan.servers[0]
+    state = replace(server.daemon_state(), addresses=(own("10.0.0.130", is_gone=True), own("10.0.7.2")))
+    server.daemon_state = lambda: state
+    for network, is_missed in (("10.0.0.0/24", True), ("10.0.7.0/24", False)):
+        server.ask("config-apply", toml=f'[[subnet]]\nnetwork = "{network}"', prune=True)
+        assert bool(warnings(lan, "own-address")) == is_missed
+
+
 def test_a_server_reports_that_a_client_has_its_address(lan):
     (client,) = lan.arrive(1)
     state = replace(lan.servers[0].daemon_state(), addresses=(own(IPv4Address(lan.held[client])),))

@@ -316,7 +316,7 @@ def test_a_dead_partners_addresses_come_at_the_named_time_without_a_command(site
     wait_s = wait_in(status, GUESTS)
     assert wait_s is not None
     text = status["attention"][0]["text"]
-    assert f"though some in {GUESTS}0/24 after {wait_s // 60}m" in text
+    assert "cannot be used for up to 14d" in text
     assert "takes them over within 10m" in text
     site.keep_leases_until(lan.now + wait_s - 20, "guest0", "guest1", "guest2")
     assert not site.is_offered(GUESTS)
@@ -399,6 +399,7 @@ def test_a_mesh_node_that_must_borrow_addresses_serves_new_devices():
     mesh.client_sends(number, say(c.DISCOVER, 1))
     mesh.run_for(5)
     assert [each.message.message_type for each in mesh.answers] == [c.OFFER]
+    assert Host(mesh, number).status()["devices"]["new"] == "all"
 
 
 def living_mesh(*devices, config=MESH):
@@ -622,7 +623,7 @@ def test_a_mesh_with_plenty_of_addresses_does_not_advise_to_end_a_wait():
     mesh.live(360)
     statuses = [Host(mesh, node).status() for node in range(3)]
     assert "end-wait" not in str([(each["attention"], each["problems"]) for each in statuses])
-    assert "frees them now. That server is fe80::4." in str(statuses[0]["redundancy"]["waits"])
+    assert "frees them now. That server is fe80::4." in str([each["redundancy"]["waits"] for each in statuses])
 
 
 def test_a_survivor_advises_to_end_a_wait_shortly_before_its_addresses_run_out():

@@ -118,10 +118,11 @@ class Losses(Component):
             alone_until = self._estimate_loss(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
         return Loss(lost_at, alone_until, lacks_copy=lacks_copy)
 
-    def lacks_copy(self, node: NodeIdentity) -> bool:
-        """Return whether a partner's replicas would count as missing too, if that partner were declared down now."""
+    def if_declared(self, node: NodeIdentity, now: float, *, with_others: bool = False) -> Loss:
+        """Return the loss if a server were declared down now, alone or ``with_others``. Changes nothing."""
         row = self._ledger.present(node)
-        return row is not None and row.is_partner and not self._are_copies_available(row)
+        loss = Loss(now) if row is None else self._estimate_loss(row, now, now)
+        return Loss(now, loss.alone_until, lacks_copy=loss.lacks_copy or with_others)
 
     def _record_loss(self, row: Row, off_since: float, now: float) -> None:
         if row.is_partner:  # after this node's clean stop, the partner was free to claim this node's blocks

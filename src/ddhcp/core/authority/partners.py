@@ -253,10 +253,14 @@ class Partners(Component):
         Such a partner may still run beyond a partition, and a client that changes sides can have reached it. With the
         timer, the operator has accepted that risk; without the timer, the result is always False.
         """
+        return peer.is_down and self.is_silent_since(peer, at)
+
+    def is_silent_since(self, peer: Peer, at: float) -> bool:
+        """Return what :meth:`counts_as_off_since` will say once the peer is declared down."""
         silent_at = max(
             peer.failed_at, peer.heard_at, peer.beacon_at + MISSED_BEACONS * self._context.config.heartbeat_s
         )
-        return self.has_timer and bool(peer.partner_address) and peer.is_down and silent_at < at
+        return self.has_timer and bool(peer.partner_address) and silent_at < at
 
     def keeps_addresses(self, node: NodeIdentity) -> bool:
         """Return whether a partner keeps its free addresses although another member has removed it from a set."""

@@ -27,6 +27,7 @@ from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..authority.partners import Partners
 from ..authority.waits import Waits
+from ..identity.peer import Peer
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.failover_times import margin_s
@@ -71,6 +72,15 @@ class ExpiryAgreement(Component):
         if self._leases.binding(lease.address) is not None:
             self._publisher.save(lease.address)
 
+    def voters(self, lease: Lease, replicas: ReplicaSet) -> list[Peer]:
+        """Return the members that may know a binding, and so must agree to its end."""
+        return [peer for peer in replicas.peers if not self._partners.cannot_have(peer, lease, replicas)]
+
+    def due_at(self, lease: Lease, replicas: ReplicaSet) -> float:
+        """Return from when the address of an ended binding is freed, if the voters agree."""
+        wait_ends_at = self._waits.for_binding(lease, replicas).ends_at
+        return wait_ends_at if lease.ending.is_early else max(wait_ends_at, lease.expires_at)
+
     def advance(self, lease: Lease, now: float) -> None:
         """Take the next step towards freeing the address of an ended or declined binding."""
         ending = lease.ending
@@ -80,10 +90,10 @@ class ExpiryAgreement(Component):
         if not self._context.has(Safeguard.ENDED_LEASES):  # only in the simulator
             self._free(lease, replicas, now)
             return
-        wait_ends_at = self._waits.for_binding(lease, replicas).ends_at
+        wait_ends_at = self.due_at(lease, replicas)
         if wait_ends_at > now:
             self._retry.set(replicas.index, min(wait_ends_at, self._retry.at(replicas.index)))
-        voters = [peer for peer in replicas.peers if not self._partners.cannot_have(peer, lease, replicas)]
+        voters = self.voters(lease, replicas)
         if all(ending.has_vote_of(peer.address) for peer in voters):
             if wait_ends_at <= now:
                 self._free(lease, replicas, now)

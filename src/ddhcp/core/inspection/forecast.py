@@ -26,12 +26,10 @@ from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..address_set import AddressSet
 from ..config import NEVER
 from ..identity.peer import Peer
-from ..instants import LONG_AGO
 from ..policy import Reservation
 from ..state.component import Component
 from ..state.failover_times import margin_s
 from ..state.lease import KEPT, LEASED, SELF, Lease
-from ..state.ledger import Loss
 from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY
 from ..wiring import Components
@@ -49,7 +47,7 @@ class Forecast:
     needs_release: bool = False  # the operator ends another client's binding
     wait_s: float = 0.0  # this time passes
     is_bound: bool = False  # another client's binding is among the causes
-    timer_s: float = 0.0  # until the timer counts the missing servers as down where the address lies
+    timer_s: float = 0.0  # until the timer counts the missing servers as down there; infinity without a timer
 
     def __bool__(self) -> bool:
         return bool(self.missing) or self.needs_release or self.wait_s > 0
@@ -64,19 +62,6 @@ class Forecast:
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Takeover:
-    """The seconds until this node may use the free addresses of its missing partners, with the wait included.
-
-    ``by_command_s``: if they are declared down now. ``by_timer_s``: without a command; infinity if no timer runs.
-    ``sooner``: the subnets whose shorter leases free the stored blocks before that, the earliest first.
-    """
-
-    by_command_s: float
-    by_timer_s: float
-    sooner: tuple[tuple[str, float], ...]
-
-
 class ForecastInspection(Component):
     """Makes forecasts. A reservation or release need not have been made yet."""
 
@@ -85,6 +70,8 @@ class ForecastInspection(Component):
         self._wait_inspection = running
         self._authority = components.authority
         self._arbitration = components.arbitration
+        self._agreement = components.agreement
+        self._selector = components.selector
         self._detector = components.detector
         self._losses = components.losses
         self._partners = components.partners
@@ -109,12 +96,8 @@ class ForecastInspection(Component):
         wait = running.at(address, now)
         own_wait_s = 0.0 if wait is None else wait.ends_s
         partners_waits_s = running.of_deciders(address, now).values()
-        forecast = Forecast(wait_s=max([own_wait_s, *partners_waits_s]))
-        forecast |= self._until_partner_recovers(address, now)
         missing = [node for node in running.missing_holders(address, now) if not running.is_down(node)]
-        if missing:
-            forecast |= self._until_takeover(missing, self._context.pool.index_of(address), now)
-        return forecast
+        return Forecast(wait_s=max([own_wait_s, *partners_waits_s])) | self._until_peers_allow(address, missing, now)
 
     def of_release(self, address: Address, now: float) -> Forecast:
         """Return when another client can get an address that is released now."""
@@ -125,74 +108,41 @@ class ForecastInspection(Component):
 
     def of_new_range(self, added: AddressSet, now: float) -> Forecast:
         """Return when all addresses can be leased that an edit adds to the ranges."""
-        missing = [peer.address for peer in self._missing_partners() if self._may_allocate(peer, added)]
-        return self._until_takeover(missing, None, now) if missing else Forecast()
+        missing = [peer.address for peer in self._with_missing_partners([]) if self._may_allocate(peer, added)]
+        return self.of_takeover(missing, None, now) if missing else Forecast()
 
-    def takeover(self, now: float) -> Takeover:
-        """Return when the missing partners' free addresses become usable. Takes time for each stored block."""
-        nodes = frozenset([peer.address for peer in self._missing_partners()])
-        by_timer_s = self.timed_takeover_s(None, now)
-        plan = self._leases.plan
-        stored = self._replica_sets.all() if by_timer_s < math.inf else []
-        # Blocks of the same scopes (subnets or pools) have the same times, so one example of each is enough.
-        examples = {tuple(plan.scopes_in(replicas.index)): replicas.index for replicas in stored}
-        sooner: dict[str, float] = {}
-        for scopes, index in examples.items():
-            left_s = self.timed_takeover_s(index, now)
-            for scope in scopes:
-                subnet = self._wait_inspection.subnet_of(scope)
-                if plan.size_of(scope) and 0 < left_s < sooner.get(subnet, by_timer_s):
-                    sooner[subnet] = left_s
-        ordered = tuple(sorted(sooner.items(), key=lambda pair: (pair[1], pair[0])))  # by time, then by subnet
-        return Takeover(self._wait_if_lost_s(nodes, None, now), by_timer_s, ordered)
+    def of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
+        """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down too."""
+        return self._if_lost(self._with_missing_partners(missing), index, None, now)
 
-    def timed_takeover_s(self, index: BlockIndex | None, now: float) -> float:
-        """Return the seconds until the missing partners' addresses in a block are usable without a command.
+    def timed_s(self, missing: list[NodeIdentity], index: BlockIndex, lease: Lease | None, now: float) -> float:
+        """Return the seconds until the timers for missing servers have ended, and the waits that follow them.
 
-        That is after the timer and the wait that follows it; infinity if no timer runs. None stands for all blocks.
+        The waits are for a binding, or else for a block's free addresses. The result is infinity without a timer.
         """
-        missing = self._missing_partners()
-        stored = index if index is not None and self._leases.has_block(index) else None
-        ends = []
-        for peer in missing:
-            down_at = self._timer_ends_at(peer, stored, now)
-            if down_at == math.inf:
-                return math.inf
-            lacks_copy = self._lacks_copy([each.address for each in missing])
+        peers = self._with_missing_partners(missing) if lease is None else self._missing_voters(lease)
+        ends = [now]
+        for peer in peers:
+            down_at = self._down_at(peer, index, now)
+            lacks_copy = lease is None and (len(peers) > 1 or self._losses.if_declared(peer.address, now).lacks_copy)
             loss = self._losses.by_timer(peer.address, down_at, lacks_copy=lacks_copy)
-            ends_at = self._times.wait_ends_at(self._ledger.present(peer.address), loss, index)
-            if index is not None and stored is None and not self._standing.is_back_from_stop:
+            ends_at = self._times.wait_ends_at(self._times.row_of(peer.address), loss, index, lease)
+            if down_at < math.inf and not self._leases.has_block(index) and not self._standing.is_back_from_stop:
                 # A partner's right to unclaimed blocks ends when no claim of that partner can still run.
                 ends_at = min(ends_at, self._arbitration.arbitrates_until(peer, index))
             ends.append(ends_at)
-        return max(ends, default=math.inf) - now
+        return max(ends) - now
 
-    def timed_end_s(self, lease: Lease, now: float) -> float:
-        """Return the seconds until an ended binding is over without a command; infinity if no timer helps."""
-        replicas = self._replica_sets.at(lease.address)
-        ends = [now if lease.ending.is_early else lease.expires_at]
-        ends.append(self._wait_rules.for_binding(lease, replicas).ends_at)
-        for peer in self._missing_voters(lease):
-            down_at = self._timer_ends_at(peer, replicas.index, now)
-            ends.append(down_at)
-            if not (lease.ending.is_early and self._was_silent_at_release(peer, lease.ending.released_at)):
-                loss = self._losses.by_timer(peer.address, down_at, lacks_copy=False)
-                ends.append(self._times.wait_ends_at(self._times.row_of(peer.address), loss, replicas.index, lease))
-        # After a shorter renewal, whose ACK may be lost, other members keep the former expiry, which is unknown here.
-        is_shortened = not lease.ending.is_early and max(ends) == lease.expires_at < lease.renewed_at + lease.term_s
-        is_kept_by_others = is_shortened and not all(peer.is_unreachable for peer in replicas.peers)
-        return math.inf if is_kept_by_others else max(ends) - now
-
-    def _timer_ends_at(self, peer: Peer, index: BlockIndex | None, now: float) -> float:
-        """Return when the timer counts a missing peer as down; infinity if no timer runs."""
-        down_at = self._detector.down_at(peer, index)
+    def _down_at(self, peer: Peer, index: BlockIndex | None, now: float) -> float:
+        """Return when the timer counts a missing peer as down in a stored block, or else everywhere."""
+        replicas = None if index is None else self._replica_sets.get(index)
+        if replicas is not None and peer in replicas.peers:
+            down_at = self._selector.down_at(replicas, peer)
+        else:
+            down_at = self._detector.down_at(peer, None if replicas is None else index)
         has_no_timer = down_at - now >= NEVER / 2  # a disabled timer lasts about ``NEVER`` seconds
         is_restarted = self._partners.is_heard(peer, now)  # by each sign of the peer
         return math.inf if has_no_timer or is_restarted else down_at
-
-    def _lacks_copy(self, nodes: list[NodeIdentity]) -> bool:
-        """Return whether both copies of a lease may be gone once these servers are lost."""
-        return len(nodes) > 1 or any(self._losses.lacks_copy(node) for node in nodes)
 
     def _may_allocate(self, peer: Peer, added: AddressSet) -> bool:
         """Return whether a partner may be the allocator of any of the ``added`` addresses.
@@ -230,45 +180,35 @@ class ForecastInspection(Component):
         address = lease.address
         replicas = self._replica_sets.at(address)
         must_agree = self._missing_voters(lease)
-        missing = frozenset(peer.address for peer in must_agree)
-        forecast = Forecast(missing, is_bound=True, timer_s=self._timer_s(missing, replicas.index, now))
+        renewed = self._if_lost(must_agree, replicas.index, lease, now)
+        forecast = Forecast(renewed.missing, is_bound=True, timer_s=renewed.timer_s)
         wait_s = self._wait_inspection.while_bound(lease, now).ends_at - now
 
         # A release ends the binding early, unless one of those servers may have renewed the lease afterwards.
         is_released = is_released_now or (lease.ending.is_early and wait_s <= 0)
         released_at = now if is_released_now else lease.ending.released_at
-        ends_by_release = is_released and all(self._was_silent_at_release(peer, released_at) for peer in must_agree)
+        is_dated = self._context.has_clock_run_since(released_at)
+        were_silent = all(is_dated and self._partners.is_silent_since(peer, released_at) for peer in must_agree)
+        ends_by_release = is_released and were_silent
         if not ends_by_release and self.is_releasable(address, now):
             forecast |= Forecast(needs_release=True)
         elif not ends_by_release:  # the lease must expire, and so must any renewal by a missing server
-            renewed_s = self._wait_if_lost_s(forecast.missing, replicas.index, now, lease)
             left_s = lease.expires_at + margin_s(lease) - now
-            forecast |= Forecast(wait_s=max(left_s, renewed_s, wait_s))
+            forecast |= Forecast(wait_s=max(left_s, renewed.wait_s, wait_s))
 
         # ``_needs_allocator`` trusts a stopped partner to learn of a reservation at its return. That no longer holds
         # if the partner must be declared down to end the binding.
         awaits_stopped = any(map(self._partners.is_stopped, must_agree)) and self._leases.plan.is_in_ranges(address)
         if awaits_stopped or self._needs_allocator(address, host, now):
-            forecast |= self._until_allocator_may_lease(address, now)
+            # The allocator is NOBODY in a block that no server has claimed. Then any peer may have leased there.
+            allocator = self._leases.allocator(address)
+            missing = [peer.address for peer in replicas.peers if peer.is_unreachable]
+            forecast |= self._until_peers_allow(address, [x for x in missing if allocator in (x, NOBODY)], now)
+            forecast |= Forecast(wait_s=self._wait_inspection.when_free(address, now).ends_at - now)
         return forecast
 
     def _missing_voters(self, lease: Lease) -> list[Peer]:
-        """Return the unreachable servers that may know a binding, and so must agree to its end."""
-        replicas = self._replica_sets.at(lease.address)
-        unreachable = [peer for peer in replicas.peers if peer.is_unreachable]
-        return [peer for peer in unreachable if not self._partners.cannot_have(peer, lease, replicas)]
-
-    def _was_silent_at_release(self, peer: Peer, released_at: float) -> bool:
-        """Return whether a peer was already silent at a release.
-
-        Once the peer is declared down, the release then counts as later than all of the peer's grants.
-        """
-        partners = self._partners
-        # Only the timer assumes that a partner has been off since it fell silent.
-        is_silence_trusted = partners.has_timer and bool(peer.partner_address)
-        if not is_silence_trusted or not self._context.has_clock_run_since(released_at):
-            return False
-        return peer.failed_at < released_at and not partners.is_heard(peer, released_at)
+        return [x for x in self._agreement.voters(lease, self._replica_sets.at(lease.address)) if x.is_unreachable]
 
     # --- until a free address has a running allocator ---------------------------------------------
 
@@ -288,56 +228,28 @@ class ForecastInspection(Component):
         replicas = self._replica_sets.get(index)
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 
-    def _until_allocator_may_lease(self, address: Address, now: float) -> Forecast:
-        """Return the steps, after the end of a binding, until the address's allocator or its successor may lease it."""
-        replicas = self._replica_sets.at(address)
-        allocator = self._leases.allocator(address)
-        if allocator == SELF:
-            return Forecast(wait_s=max(0.0, self._wait_rules.for_own_addresses(replicas).ends_at - now))
-        # The allocator is NOBODY in a block that no server has claimed. Then any of the peers may have leased there.
-        unreachable = [peer.address for peer in replicas.peers if peer.is_unreachable]
-        missing = [node for node in unreachable if allocator in (node, NOBODY)]
-        if missing:
-            return self._until_takeover(missing, replicas.index, now)
-        if replicas.has_live(allocator):  # a running peer, which waits if it has lost records
-            return Forecast(wait_s=max(0.0, self._wait_rules.for_recovery(replicas, allocator).ends_at - now))
-        # The allocator is down already, and the wait for its addresses runs.
-        return Forecast(wait_s=max(0.0, self._wait_rules.for_takeover(replicas).ends_at - now))
-
-    def _until_partner_recovers(self, address: Address, now: float) -> Forecast:
-        """Return the wait of a running partner that decides about an unbound address, and has lost a store."""
+    def _until_peers_allow(self, address: Address, missing: list[NodeIdentity], now: float) -> Forecast:
+        """Return the takeover from the ``missing`` servers, and the wait of a partner that has lost a store."""
         index = self._context.pool.index_of(address)
         allocator = self._leases.allocator(address) if self._leases.has_block(index) else NOBODY
         deciders = self._arbitration.partners_to_ask(index, now) if allocator == NOBODY else [allocator]
         ends = [self._wait_rules.for_lost_stores(node, index).ends_at for node in deciders if node != SELF]
-        return Forecast(wait_s=max([now, *ends]) - now)
+        forecast = Forecast(wait_s=max([now, *ends]) - now)
+        return forecast | self.of_takeover(missing, index, now) if missing else forecast
 
-    def _until_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
-        """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down."""
-        nodes = frozenset([*missing, *(peer.address for peer in self._missing_partners())])
-        return Forecast(nodes, wait_s=self._wait_if_lost_s(nodes, index, now), timer_s=self._timer_s(nodes, index, now))
+    def _if_lost(self, peers: list[Peer], index: BlockIndex | None, lease: Lease | None, now: float) -> Forecast:
+        """Return the wait for a binding, or else for free addresses, if these servers are declared down now."""
+        forecast = Forecast()
+        for peer in peers:
+            loss = self._losses.if_declared(peer.address, now, with_others=len(peers) > 1)
+            wait_s = self._times.wait_ends_at(self._times.row_of(peer.address), loss, index, lease) - now
+            timer_s = self._down_at(peer, index, now) - now
+            forecast |= Forecast(frozenset([peer.address]), wait_s=wait_s, timer_s=timer_s)
+        return forecast
 
-    def _timer_s(self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float) -> float:
-        """Return the seconds until the timer counts the missing ``nodes`` as down for a block.
-
-        A stored block follows its subnet's timer. An unclaimed block waits at most until they are down in all subnets.
-        """
-        stored = index if index is not None and self._leases.has_block(index) else None
-        peers = [peer for peer in map(self._peers.get, nodes) if peer is not None and peer.is_unreachable]
-        ends = [self._detector.down_at(peer, stored) for peer in peers]
-        return max([now, *ends]) - now
-
-    def _wait_if_lost_s(
-        self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float, lease: Lease | None = None
-    ) -> float:
-        """Return the length of the wait if these servers are lost now, given their lease times and lead times."""
-        alone_until = LONG_AGO if self._standing.state.is_confirmed else now
-        loss = Loss(now, alone_until, lacks_copy=self._lacks_copy(list(nodes)))
-        ends = [self._times.wait_ends_at(self._times.row_of(node), loss, index, lease) for node in nodes]
-        return max([now, *ends]) - now
-
-    def _missing_partners(self) -> list[Peer]:
-        return [peer for peer in self._peers.partners.values() if peer.is_unreachable and not peer.is_down]
+    def _with_missing_partners(self, nodes: list[NodeIdentity]) -> list[Peer]:
+        partners = [peer for peer in self._peers.partners.values() if peer.is_unreachable and not peer.is_down]
+        return partners + [peer for peer in map(self._peers.get, nodes) if peer is not None and peer not in partners]
 
 
 def _belongs_to(lease: Lease, host: Reservation) -> bool:

@@ -146,23 +146,7 @@ class RedundancyInspection(Component):
             locator=context.transport.locator(peer.address),
             is_heard=is_heard and state == "unreachable",
             withholds_s=self.waits.of_partner(peer.address, now) if state == "up" else 0.0,
-            sooner=self._sooner_timers(peer, now),
         )
-
-    def _sooner_timers(self, peer: Peer, now: float) -> tuple[tuple[str, float], ...]:
-        """Return the subnets in which the timer counts a missing peer as down sooner, each with the seconds left."""
-        last_at = self._down_everywhere_at(peer)
-        if math.isinf(last_at) or self._partners.is_heard(peer, now):
-            return ()
-        ends: dict[str, float] = {}
-        for replicas in self._replica_sets.shared_with(peer.address):
-            down_at = self._components.selector.down_at(replicas, peer)
-            if not now < down_at < last_at:
-                continue
-            for scope in self._leases.plan.scopes_in(replicas.index):
-                subnet = self.waits.subnet_of(scope)
-                ends[subnet] = min(down_at - now, ends.get(subnet, math.inf))
-        return tuple(sorted(ends.items(), key=lambda pair: (pair[1], pair[0])))  # by time, then by subnet
 
     def _phase(self, peer: Peer, now: float) -> str:
         """Name a peer's state. For a reachable one this takes time for each shared block."""

@@ -13,7 +13,7 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from typing import Final
 
-from ...primitives.identifiers import Address, ScopeNumber
+from ...primitives.identifiers import NO_PEER, Address, ScopeNumber
 from ..identity.peer import address_text
 from ..membership.foreign_servers import ForeignServerView
 from ..membership.rivals import RivalView
@@ -94,6 +94,7 @@ class ServiceInspection(Component):
         super().__init__(components)
         self._slots = slots
         self._outcomes = components.decisions.outcomes
+        self._authority = components.authority
         self._learning = components.learning
         self._rivals = components.rivals
         self._foreign_servers = components.foreign_servers
@@ -109,6 +110,17 @@ class ServiceInspection(Component):
     def prevailing_nodes(self) -> list[str]:
         """Return the addresses of the nodes with another block size, if this node leaves their blocks to them."""
         return list(map(address_text, sorted(self._other_sizes.nodes))) if self._other_sizes.yields else []
+
+    def has_unrenewable_leases(self, now: float) -> bool:
+        """Return whether leases run in a stored block that neither this node nor its announcer would renew now."""
+        for replicas in self._replica_sets.all():
+            index = replicas.index
+            if self._leases.is_open(index) or not self._leases.usage(index)[1] or replicas.is_settling(now):
+                continue
+            owner = self._peers.get(self._authority.owner_address(index) or NO_PEER)
+            if not self._authority.state(index, now).is_serving and (owner is None or owner.is_unreachable):
+                return True
+        return False
 
     def refused(self, now: float) -> list[tuple[bytes, Decision]]:
         """Return the devices whose last request for an address was in vain, by chaddr, the most recent first."""

@@ -21,9 +21,9 @@ from ..state.component import Component
 from ..wiring import Components
 from .reach import ReachInspection
 from .room import RoomInspection
-from .slots import SlotInspection
 from .subnets6 import Subnet6Inspection
 from .supply import SupplyInspection
+from .tables import Inspection
 
 
 @dataclass(slots=True)
@@ -61,12 +61,12 @@ class SubnetView:
 class SubnetInspection(Component):
     """Read-only queries about IPv4 subnets and relays, at most linear in the size of the configuration."""
 
-    def __init__(self, components: Components, slots: SlotInspection) -> None:
+    def __init__(self, components: Components, inspect: Inspection) -> None:
         super().__init__(components)
-        self._slots = slots
+        self._slots = inspect.slots
         self.reach = ReachInspection(components)
         self.room = RoomInspection(components)
-        self.supply = SupplyInspection(components, self.room)
+        self.supply = SupplyInspection(components, self.room, inspect)
         self.ipv6 = Subnet6Inspection(components, self.reach)
         self._policies = components.policies
         self._usage = components.usage

@@ -33,6 +33,7 @@ from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
 from ..wiring import Components
+from .block_groups import block_groups, ended_examples
 
 SAME_END_S: Final = 5.0  # the time of one loss can differ by this much between blocks, if peers have reported it
 SAMPLED_BLOCKS: Final = 32  # unclaimed ones of a scope, among which a missing server's share is looked for
@@ -69,7 +70,8 @@ class WaitInspection(Component):
         everywhere = self._wait_rules.for_partners(now)
         if everywhere.ends_at > now:
             groups.append((everywhere, set()))
-        views = [self._view(wait, subnets, now) for wait, subnets in groups]
+        lost = self._lost_stores(now) if groups else ()
+        views = [self._view(wait, subnets, lost, now) for wait, subnets in groups]
         return tuple(sorted(views, key=lambda view: -view.ends_s))
 
     def _ends_by_scope(self, now: float) -> dict[tuple[str, ScopeNumber], float]:
@@ -91,8 +93,6 @@ class WaitInspection(Component):
         index = self._context.pool.index_of(address)
         lease = self._leases.binding(address)
         replicas = self._replica_sets.get(index)
-        if lease is not None and not _is_over(lease, now):
-            return None  # the address is in use, not withheld
         if not self._is_subject_to_waits(address, lease, now):
             return None
         wait = self.when_free(address, now)
@@ -102,11 +102,11 @@ class WaitInspection(Component):
         if lease is not None:
             wait = self.while_bound(lease, now).or_longer(wait)
         scope = self._leases.plan.scope_at(address) or HOME_SCOPE
-        return self._view(wait, {self.subnet_of(scope)}, now) if wait.ends_at > now else None
+        return self._view(wait, {self.subnet_of(scope)}, self._lost_stores(now), now) if wait.ends_at > now else None
 
     def while_bound(self, lease: Lease, now: float) -> Wait:
         """Return the wait that keeps an ended binding from being freed."""
-        if not _is_over(lease, now) or not self._is_subject_to_waits(lease.address, lease, now):
+        if not self._is_subject_to_waits(lease.address, lease, now):
             return NO_WAIT
         renewals = self._wait_rules.for_binding(lease, self._replica_sets.at(lease.address))
         return self._wait_rules.for_partners(now).or_longer(renewals)
@@ -123,7 +123,7 @@ class WaitInspection(Component):
             return self._with_claim_waits(wait, index, now).or_longer(self._for_claim(block, now))
         if replicas is None or not replicas.epoch or self._leases.allocator(address) == NOBODY:
             return self._with_claim_waits(wait, index, now)
-        return self._with_allocators_wait(wait, self._leases.allocator(address), replicas)
+        return wait.or_longer(self._for_allocator(self._leases.allocator(address), replicas))
 
     def _with_claim_waits(self, wait: Wait, index: BlockIndex, now: float) -> Wait:
         """Return the longest of ``wait`` and the waits before this node may claim an unclaimed block."""
@@ -134,14 +134,14 @@ class WaitInspection(Component):
                 wait = wait.or_longer(other)
         return wait
 
-    def _with_allocators_wait(self, wait: Wait, allocator: NodeIdentity, replicas: ReplicaSet) -> Wait:
-        """Return ``wait``, or the wait for the free addresses of ``allocator`` in a block if that is longer."""
+    def _for_allocator(self, allocator: NodeIdentity, replicas: ReplicaSet) -> Wait:
+        """Return the wait for the free addresses of ``allocator`` in a block."""
         if allocator == SELF:
-            return wait.or_longer(self._for_own_addresses(replicas))
+            return self._for_own_addresses(replicas)
         if not replicas.has_live(allocator):  # it is down
-            return wait.or_longer(self._wait_rules.for_takeover(replicas))
+            return self._wait_rules.for_takeover(replicas)
         recovery = self._wait_rules.for_recovery(replicas, allocator)
-        return wait.or_longer(recovery) if recovery.reason is SERVED_ALONE else wait
+        return recovery if recovery.reason is SERVED_ALONE else NO_WAIT
 
     def abandoned_blocks(self, now: float) -> list[Block]:
         """Return the blocks that a server which is down still claims, such as a mesh node's spare blocks."""
@@ -224,14 +224,14 @@ class WaitInspection(Component):
 
     # --- finding waits ----------------------------------------------------------------------------
 
-    def _view(self, wait: Wait, subnets: set[str], now: float) -> WaitView:
-        """Describe a wait, with the partners that may have the same wait, and the lost stores that may have leases."""
+    def _view(self, wait: Wait, subnets: set[str], lost: tuple[str, ...], now: float) -> WaitView:
+        """Describe a wait, with the partners that may have the same wait."""
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
-        rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
-        lost = [self._name_of(row) for row in rows] or list(map(self._name_of_node, self._down_nodes(now)))
-        return WaitView(
-            wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), tuple(sorted(lost))
-        )
+        return WaitView(wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), lost)
+
+    def _lost_stores(self, now: float) -> tuple[str, ...]:
+        names = [self._name_of(row) for row in self._times.rows_with_leases(None, now) if row.loss is not None]
+        return tuple(sorted(names or [self._name_of_node(node) for node in self._down_nodes(now)]))
 
     def _down_nodes(self, now: float) -> set[NodeIdentity]:
         """Return the lost servers without asking the ledger, which lists no mesh node."""
@@ -258,6 +258,8 @@ class WaitInspection(Component):
 
         A host gets its reserved address at once, unless some server may not know the reservation.
         """
+        if lease is not None and not _is_over(lease, now):
+            return False  # the address is in use, not withheld
         host = self._leases.plan.reservation(address)
         if host is None:
             return self._leases.plan.is_dynamic(address)
@@ -267,41 +269,26 @@ class WaitInspection(Component):
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 
     def _by_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
-        """Yield each block with each wait that may withhold some of its addresses. The wait may be over."""
-        leases = self._leases
-        for replicas in self._replica_sets.all():
-            index = replicas.index
-            own = self._for_own_addresses(replicas)
-            if now < own.ends_at and self._has_free(SELF, index):
-                yield index, own
-            down = [node for node in replicas.members if not replicas.has_live(node) and node != NOBODY]
-            if any(self._has_free(node, index) for node in down):
-                yield index, self._wait_rules.for_takeover(replicas)
-            for peer in replicas.peers:  # a long wait must stay in the status when the lost server is reinstalled
-                wait = self._wait_rules.for_recovery(replicas, peer.address)
-                if wait.reason is SERVED_ALONE and self._has_free(peer.address, index):
-                    yield index, wait
-            # Ended bindings are withheld while a lost server may have renewed them.
-            has_loss = replicas.lost_at > LONG_AGO or now < self._ledger.leases_end_at
-            if has_loss and leases.has_ended(index):
-                for wait in self._for_ended(replicas, down, now):
-                    yield index, wait
+        """Yield each wait that may withhold addresses, with a block of each pool concerned. The wait may be over."""
+        for group in block_groups(self._replica_sets, self._leases):
+            replicas = group[0]
+            for lease in ended_examples(group, self._leases, now):
+                if not self._is_subject_to_waits(lease.address, lease, now):
+                    continue
+                renewals = self._wait_rules.for_binding(lease, replicas)
+                yield replicas.index, renewals
+                if replicas.epoch and not replicas.has_live(self._leases.allocator(lease.address)):
+                    yield replicas.index, renewals.or_longer(self._wait_rules.for_takeover(replicas))
+            for node in replicas.members:
+                wait = NO_WAIT if node == NOBODY else self._for_allocator(node, replicas)
+                if now < wait.ends_at and any(self._has_free(node, each.index) for each in group):
+                    yield replicas.index, wait
         for block in self.abandoned_blocks(now):
             yield block.index, self._for_claim(block, now)
         yield from self._by_unclaimed_block(now)
 
     def _has_free(self, node: NodeIdentity, index: BlockIndex) -> bool:
         return any(map(self._leases.plan.is_in_ranges, self._leases.unbound_at(index, node)))
-
-    def _for_ended(self, replicas: ReplicaSet, down: list[NodeIdentity], now: float) -> Iterator[Wait]:
-        """Yield the waits of a block's ended bindings, and the takeover from the ``down`` members if that is later."""
-        takeover = self._wait_rules.for_takeover(replicas) if replicas.epoch else NO_WAIT  # none without a claim
-        for lease in self._leases.in_block(replicas.index):
-            if _is_over(lease, now) and self._is_subject_to_waits(lease.address, lease, now):
-                renewals = self._wait_rules.for_binding(lease, replicas)
-                yield renewals
-                if renewals.ends_at < takeover.ends_at and self._leases.allocator(lease.address) in down:
-                    yield takeover
 
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One sampled block stands for all of its scope."""

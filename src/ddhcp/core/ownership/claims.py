@@ -27,6 +27,11 @@ class Claims(Component):
         """Whether announcements and objections keep other nodes out of a block, rather than a registry."""
         return True
 
+    @property
+    def is_available(self) -> bool:
+        """Whether a new claim can succeed, as far as a registry is concerned."""
+        return True
+
     def begin(self, block: Block, now: float) -> None:
         """Start, or start again, the attempt to get a block."""
         raise NotImplementedError

@@ -61,6 +61,11 @@ class EtcdClaims(Claims):
         """False: etcd alone decides who owns a block."""
         return False
 
+    @property
+    def is_available(self) -> bool:
+        """Whether etcd has answered the last request."""
+        return not self.problem
+
     def take_granted(self, now: float) -> list[Block]:
         """Return the claimed blocks that etcd has registered to this node."""
         claiming = self._table.claiming.values()
@@ -86,10 +91,12 @@ class EtcdClaims(Claims):
     def view(self, now: float) -> RegistryView:
         """Return the state of the etcd registry for status displays."""
         away_s = now - self.failing_since if self.failing_since is not None else 0.0
+        # After a restart the entries' lifetime is unknown, but the stored claims run on.
+        ends = [now, self._registered_until, *[block.expires_at for block in self._table.ours.values()]]
         return RegistryView(
             self.problem,
             away_s,
-            max(0.0, self._registered_until - now),
+            max(ends) - now,
             len(self._context.nodes),
             self._warning,
             self._unreachable(now),

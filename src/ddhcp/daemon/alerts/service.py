@@ -211,7 +211,7 @@ class Alerts:
                 flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
                 message = compose(self._node.config.name, due, flapping, self._retired(due, now))
                 has_findings = any(alert.name != NEW_DEVICE for alert in due)
-                impact = self._health.status()["devices"]["text"] if has_findings else ""
+                impact = self._health.status(shared=True)["devices"]["text"] if has_findings else ""
                 jobs.append((destination.url, with_impact_and_link(message, self._dashboard(), impact)))
 
         def done(errors: list[str] | Exception) -> None:

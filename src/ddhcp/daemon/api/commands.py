@@ -88,7 +88,7 @@ class Api:
         self.host_names = host_names
         self.options = OptionCommands(node, lambda event: self._host.feed_event(event), clock)
         handlers = (
-            _serve(commands.STATUS, lambda arguments: health.status()),
+            _serve(commands.STATUS, lambda arguments: health.status(shared=arguments["shared"])),
             _serve(commands.CHECK, lambda arguments: health.check.run()),
             _serve(commands.STATISTICS, self._statistics),
             _serve(commands.BLOCKS, self._blocks),
@@ -220,7 +220,10 @@ class Api:
         handler = self._commands.get(str(arguments.get("command")))
         if handler is None:
             raise RequestError(f"unknown command in the request; this daemon knows: {', '.join(self._commands)}")
-        answer = handler(_declared(arguments))
+        declared = _declared(arguments)
+        if "dry_run" in declared:  # as in every command that changes something
+            self.health.note_change()
+        answer = handler(declared)
         return answer.map(_with_version).unwrapped() if isinstance(answer, Deferred) else _with_version(answer)
 
     # --- read-only commands ---------------------------------------------------------------------

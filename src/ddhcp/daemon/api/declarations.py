@@ -93,7 +93,7 @@ _DEVICE_NAME = {"device_name": string("The device's host name in a lease on anot
 _LISTED = {"limit": unsigned("Reservations to list in the reply", maximum=MAX_PAGE, default=MAX_PAGE)}
 
 COMMANDS: Final[Mapping[str, Declaration]] = {
-    commands.STATUS: Declaration(),
+    commands.STATUS: Declaration(socket_only={"shared": boolean("Accept one that is seconds old", default=False)}),
     commands.CHECK: Declaration(),
     commands.STATISTICS: Declaration(),
     commands.BLOCKS: Declaration(

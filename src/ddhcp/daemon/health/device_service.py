@@ -65,7 +65,7 @@ def device_service(
         known, about_known = SOME, "Some devices may get no address."
     elif rivals and view.unconfirmed_s:  # this server may have lost their leases, and leaves them to its former partner
         known, about_known = UNKNOWN, f"Known devices may depend on {listed(rivals)}."
-    elif Impact.KNOWN_DEVICES in impacts:
+    elif Impact.KNOWN_DEVICES in impacts or (not running and node.service.has_unrenewable_leases(now)):
         known, about_known = SOME, "Some known devices may get no renewal."
     else:
         known, about_known = ALL, "Known devices keep their addresses."
@@ -192,4 +192,4 @@ def _what_and_when(wait_s: float) -> str:
         return f"one within {at_most(wait_s)}"
     end = time.localtime(60 * math.ceil((time.time() + wait_s) / 60))  # rounded up to a minute
     is_today = end[:3] == time.localtime()[:3]  # year, month and day
-    return f"one from {time.strftime('%H:%M %Z' if is_today else '%Y-%m-%d %H:%M %Z', end)}"
+    return f"one from {time.strftime('%H:%M %Z' if is_today else '%Y-%m-%d %H:%M %Z', end)} at the latest"

@@ -24,7 +24,9 @@ def own_address_findings(node: Node, addresses: Sequence[OwnAddress]) -> Iterato
 
 def _subnet_of(node: Node, own: OwnAddress) -> str:
     if isinstance(own.address, IPv4Address):
-        return str(node.subnets.network_at(Address(int(own.address))) or "")
+        network = node.subnets.network_at(Address(int(own.address)))
+        is_configured = any(subnet.network == network for subnet in node.config.policy.subnets)
+        return str(network or "") if is_configured or not own.is_gone else ""  # the pool keeps a removed subnet
     policy = node.config.policy
     number = None if policy.slots is None else policy.slots.subnet_at(int(own.address))
     if number is None or policy.subnets6[number].is_followed:  # such a subnet ends with its prefix

@@ -18,7 +18,7 @@ from ...control_protocol import commands
 from ...core import Node
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
-from ...core.inspection.forecast import Takeover
+from ...core.inspection.forecast import Forecast
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.state.blocks import BlockState
 from ...core.views import RedundancyView, ReplicaPeerView
@@ -124,20 +124,11 @@ def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
         return "It has served without this server, which renews its own leases and serves no new client."
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
         return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
-    if peer.sooner:  # subnets with shorter leases have shorter timers
-        subnets, first_s = _earliest(peer.sooner)
-        return f"{_MEANINGS[peer.phase]} In {listed(subnets)}, it counts as down in {at_most(first_s)}."
     return _MEANINGS[peer.phase]
 
 
-def _earliest(timers: Sequence[tuple[str, float]]) -> tuple[list[str], float]:
-    """Return the subnets whose timers end first, and their seconds left. ``timers`` has the earliest first."""
-    _, first_s = timers[0]
-    return [subnet for subnet, left_s in timers if left_s == first_s], first_s
-
-
 def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
-    """Say what happens after ``peer.ends_s``. The caller appends the time: "That server is declared down in 5m"."""
+    """Say what happens after ``peer.ends_s``. The caller appends the time: "The takeover is in 5m"."""
     if peer.ends_s is None:
         return None
     if peer.phase == DOWN.name:
@@ -145,8 +136,7 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
     if peer.phase == RECOVERING:
         return "Both serve new clients again"
     if not view.unconfirmed_s:
-        has_other_timer = any(other.state == "up" for other in view.peers)  # which may have begun sooner
-        return "At the latest, that server is declared down" if has_other_timer else "That server is declared down"
+        return "At the latest, that server is declared down"  # sooner by another server, or where leases are shorter
     # This server is unconfirmed, and waits for the peer. The wait of a recovery may outlast that.
     return "The wait for that server ends" if view.recovering_s > peer.ends_s else "This server serves new clients"
 
@@ -213,7 +203,7 @@ def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Fin
         # mesh node never does: it must ask the block's owner.
         foreign_blocks = node.inspect.totals().blocks[BlockState.CLAIMED]
         refuses_unknown_leases = view.has_resigned or (is_lone_mesh_node(view) and foreign_blocks > 0)
-        outlook, remedies = _outlook(latest, view, node.inspect.forecast.takeover(now))
+        outlook, remedies = _outlook(latest, view, node.inspect.forecast.of_takeover([], None, now))
         yield finding(
             "peer-missing",
             f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}. {outlook}",
@@ -228,7 +218,7 @@ def _has_partner_in_sync(view: RedundancyView) -> bool:
     return any(peer.is_partner and peer.phase == NORMAL.name for peer in view.peers)
 
 
-def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Takeover) -> tuple[str, list[Remedy]]:
+def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) -> tuple[str, list[Remedy]]:
     """Say what the absence of a peer means for clients, and what the operator can do. The first fitting case wins."""
     peer_down = Remedy(commands.PEER_DOWN, label(peer))
     retire = Remedy(commands.RETIRE, label(peer))
@@ -265,23 +255,13 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Takeover) ->
     is_mesh_node_with_timer = not peer.is_partner and peer.ends_s is not None
     if is_mesh_node_with_timer:
         return "The leases that this node stores are still renewed, and the mesh takes over by itself.", []
-    delay = f" within {at_most(takeover.by_command_s)}" if takeover.by_command_s else ""
-    until = _until_timer_ends(takeover)
+    delay = f" within {at_most(takeover.wait_s)}" if takeover.wait_s else ""
+    has_timer = takeover.missing and not is_endless(takeover.timer_s)
+    until = f" for up to {at_most(takeover.timer_s + takeover.wait_s)}" if has_timer else ""
     return (
         f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and "
         f"will stay off, `{peer_down}` takes them over{delay}."
     ), [peer_down]
-
-
-def _until_timer_ends(takeover: Takeover) -> str:
-    """Say for how long a missing partner keeps its free addresses without a command; empty if no timer runs."""
-    if is_endless(takeover.by_timer_s):
-        return ""
-    text = f" for up to {at_most(takeover.by_timer_s)}"
-    if not takeover.sooner:
-        return text
-    subnets, first_s = _earliest(takeover.sooner)
-    return f"{text}, though some in {listed(subnets)} after {at_most(first_s)}"
 
 
 def label(peer: ReplicaPeerView) -> str:

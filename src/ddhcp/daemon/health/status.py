@@ -40,6 +40,9 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
     from .check import Check
 
+BINDINGS_PER_S = 4000  # a status is shared for a second per so many stored bindings, since DHCP waits while it is made
+MAX_SHARED_S = 5
+
 
 class Health:
     """Judges one server by its node, its daemon and its partners' reports. ``clock`` is the node's clock."""
@@ -52,6 +55,8 @@ class Health:
         self._recent = recent
         self._cluster = cluster
         self._clock = clock
+        self._shared: tuple[replies.Status, list[Finding]] | None = None
+        self._shared_until = 0.0
         self._started_at = time.time()
         self.subnets = SubnetRedundancy(node, cluster.evidence)
         self.alerts: AlertSender | None = None
@@ -70,7 +75,7 @@ class Health:
 
     def _findings_for_check(self) -> list[Finding]:
         warnings = open_directory_warnings(self._host.shared_config.effective.local)
-        return [*self.findings(), *(finding("directory-writable", text) for text in warnings)]
+        return [*self._collect(self._clock())[1], *(finding("directory-writable", text) for text in warnings)]
 
     def alert_urls(self) -> list[str]:
         """Return the URLs to which alerts are sent. They are secrets."""
@@ -81,13 +86,25 @@ class Health:
         has_urls = bool(self.alert_urls())
         return describe(self._host.shared_config, self._node.config.keys, self.tokens(), has_urls=has_urls)
 
-    def status(self) -> replies.Status:
-        """Return the answer to ``status``."""
-        return self._collect(self._clock())[0]
+    def status(self, *, shared: bool = False) -> replies.Status:
+        """Return the answer to ``status``. ``shared``: one that was just made for another reader will do."""
+        return self._latest(shared=shared)[0]
 
     def findings(self) -> list[Finding]:
-        """Return the findings of the status, worst first."""
-        return self._collect(self._clock())[1]
+        """Return the findings of the shared status, worst first."""
+        return self._latest(shared=True)[1]
+
+    def note_change(self) -> None:
+        """Discard the shared status, so that the operator sees the effect of a command."""
+        self._shared = None
+
+    def _latest(self, *, shared: bool) -> tuple[replies.Status, list[Finding]]:
+        now = self._clock()
+        if not shared or self._shared is None or now >= self._shared_until:
+            status, _ = self._shared = self._collect(now)
+            bindings = sum(family["leases"]["remembered"] for family in (status, status["ipv6"]) if family)
+            self._shared_until = now + min(MAX_SHARED_S, bindings // BINDINGS_PER_S)
+        return self._shared
 
     def _collect(self, now: float) -> tuple[replies.Status, list[Finding]]:
         """Return the status and its findings. One pass computes both, so that they agree."""

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from ...console.durations import at_most, duration
 from ...control_protocol import commands
 from ...core import Node, dotted
+from ...core.authority.waits import REASONS
 from ...core.inspection.redundancy import RECOVERING
 from ...core.inspection.room import Room
 from ...core.inspection.service import NO_ADDRESS_REASONS, SHORTAGE_OVER, ContestedAddress, Unserved
@@ -19,7 +20,7 @@ from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .redundancy import label, partners_waits
 from .remedies import Remedy
 from .subnets import networks_of, room_of, shortage_remedy, wait_subnets
-from .waits import WHEN_TO_END, can_be_ended, shortage_s, time_left
+from .waits import WHEN_TO_END, time_left
 
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
 _RATE_LIMITED = "a rate limit drops the requests. Find the host that floods this server, or raise the [limits]"
@@ -127,9 +128,9 @@ def _why_free_ones_are_unusable(free: int, subnets: set[str], redundancy: Redund
     for peer in redundancy.peers:
         if peer.phase == RECOVERING and peer.ends_s and not is_recovering_here:
             return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
-    if left_s := shortage_s(redundancy, subnets):
-        remedy = WHEN_TO_END if can_be_ended(redundancy) else "The wait ends by itself"
-        return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {remedy}", []
+    if waits := [wait for wait in redundancy.waits if not wait.subnets or subnets.intersection(wait.subnets)]:
+        remedy = WHEN_TO_END if any(REASONS[wait.reason].needless_if for wait in waits) else "The wait ends by itself"
+        return f"{cause} yet, as leases unknown to it may be running. {remedy}", []
     if elsewhere := partners_waits(redundancy):
         return f"{cause}, as {elsewhere}", []
     return (

@@ -18,9 +18,8 @@ from ...console.durations import at_most, is_endless
 from ...control_protocol import commands
 from ...core.authority.waits import ALL_FREE, CLAIMED_BLOCKS, ENDED, LISTS_ALL, OWN_FREE, PARTNERS_FREE, REASONS
 from ...core.inspection.forecast import Forecast
-from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.inspection.tables import Inspection
-from ...core.views import RedundancyView, ReplicaPeerView, WaitView
+from ...core.views import RedundancyView, WaitView
 from ...primitives.identifiers import Address
 from ..rows import address_text, leased_text, node_text
 from .muted import MUTED
@@ -141,7 +140,7 @@ def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: f
         steps.append("Repair the server link.")
     elif missing:
         lines = " and ".join(f"`{Remedy(commands.PEER_DOWN, name)}`" for name in missing)
-        timer = _timer_note(missing_peers, forecast)
+        timer = "" if is_endless(forecast.timer_s) else f" (the timer does that {_within(forecast.timer_s)})"
         steps.append(f"Restore contact or, if {servers_are} off and will stay off, run {lines}{timer}.")
     if forecast.needs_release:
         lines = listed([f"`ddhcpctl release {name}`" for name in names[:MAX_NAMED]], len(names))
@@ -156,15 +155,6 @@ def _risk_of_absence(forecast: Forecast, *, is_range: bool) -> str:
     if forecast.is_bound:  # to another client
         return "may still renew the old lease"
     return "may not know the range" if is_range else "may not know the reservation"
-
-
-def _timer_note(peers: Sequence[ReplicaPeerView], forecast: Forecast) -> str:
-    """Say when these peers are declared down without a command; "" unless a timer runs for each of them."""
-    # In the phase UNCONFIRMED, ``ends_s`` is the end of this server's own wait, and no timer.
-    timers_s = [peer.ends_s for peer in peers if peer.ends_s is not None and peer.phase != UNCONFIRMED]
-    if not peers or len(timers_s) < len(peers):
-        return ""
-    return f" (the timer does that {_within(forecast.timer_s or max(timers_s))})"
 
 
 def _within(seconds: float) -> str:
@@ -188,11 +178,6 @@ def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:
     ]
 
 
-def can_be_ended(view: RedundancyView) -> bool:
-    """Return whether any running wait has a condition under which the operator may safely run ``end-wait``."""
-    return any(REASONS[wait.reason].needless_if for wait in view.waits)
-
-
 def _withholding(view: RedundancyView, addresses: str) -> list[WaitView]:
     """Return the running waits that withhold one kind of addresses, the longest first."""
     return [wait for wait in view.waits if REASONS[wait.reason].addresses == addresses]
@@ -206,17 +191,6 @@ def taken_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
     if claimed := [wait for wait in waits if REASONS[wait.reason].addresses == CLAIMED_BLOCKS]:
         return f"{SUBJECTS[CLAIMED_BLOCKS]} are withheld {time_left(claimed[0].ends_s)}"
     return None
-
-
-def shortage_s(view: RedundancyView, subnets: set[str]) -> float:
-    """Return the seconds until the end of a wait frees unused addresses in ``subnets``; 0 if no wait withholds any."""
-    waits = [wait for wait in view.waits if not subnets.isdisjoint(wait.subnets)]
-
-    def first_s(*kinds: str) -> float:
-        return min((wait.ends_s for wait in waits if REASONS[wait.reason].addresses in kinds), default=0.0)
-
-    # A wait for this server's own free addresses also delays a takeover.
-    return max(first_s(OWN_FREE), view.unconfirmed_s) or first_s(PARTNERS_FREE, CLAIMED_BLOCKS)
 
 
 def _described(view: RedundancyView, scarce: set[str], *kinds: str) -> str:

@@ -146,7 +146,7 @@ class Queries:
 
     async def status(self) -> replies.Status:
         """Return the node's status."""
-        return await self.cached(("status",), STATUS_TTL_S, lambda: self.command(commands.STATUS))
+        return await self.cached(("status",), STATUS_TTL_S, lambda: self.command(commands.STATUS, shared=True))
 
     async def caller(self) -> Object:
         """Return the name of the request's token, and whether it permits changes."""

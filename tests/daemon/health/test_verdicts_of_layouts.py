@@ -1,0 +1,190 @@
+"""After random failures, the first sentence holds with etcd, in two locations, in a mesh, and in a large subnet."""
+
+from __future__ import annotations
+
+import heapq
+import os
+import random
+from functools import partial
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
+from ddhcp.core.config import NEVER
+from ddhcp.core.policy import Network, Policy, Reservation, Subnet
+from ddhcp.swarm import Key, KeyRing
+from support.api_host import Host
+from support.moving_lan import RELAY, RoutedLan
+from support.virtual_lan import VirtualLan, mac
+from support.virtual_swarm import VirtualSwarm
+
+SEEDS = range(int(os.environ.get("DDHCP_VERDICT_SEEDS", "2")))
+STEPS = 5
+LEASE_S = 1800
+ASKING_S = 30  # for which a device keeps asking
+SMALL = {"pool": Pool(0x0A000080, 26, 8), "lease_time_s": LEASE_S}
+
+
+class EtcdSite(VirtualLan):
+    """One server, to which etcd grants every block unless a partition cuts the uplink."""
+
+    def __init__(self):
+        self.registered = set()
+        super().__init__(1, has_registry=True, learning_phase=False, spare_leases=8, **SMALL)
+
+    def _perform(self, number, effect):
+        super()._perform(number, effect)
+        if isinstance(effect, f.AskRegistry) and not self.cut(number, None):
+            self.registered = self.registered.union(index for index, _ in effect.wanted).difference(effect.unwanted)
+            answer = e.RegistryAnswered(effect.number, "", effect.ttl_s, tuple(self.registered))
+            self._sequence += 1
+            heapq.heappush(self._in_flight, (self.now + self.delay_s, self._sequence, number, answer))
+
+
+class Mesh(VirtualLan):
+    client_link = VirtualSwarm.client_link
+
+    def _on_beacon(self, effect):
+        """Each node has a client link of its own."""
+
+    def exchange(self, kind, client, at=None, **fields):
+        return super().exchange(kind, client, 0, **fields)
+
+
+def two_locations():
+    key = Key.derive(b"1" * 16)
+    policy = Policy(subnets=(Subnet(Network(0x0A000080, 26), relays=(Network(RELAY, 32),)),))
+    return RoutedLan([[], [0]], keys=KeyRing(key, (key,)), policy=policy, peer_down_after_s=NEVER, **SMALL)
+
+
+def large_subnet():
+    """Return a pair with 64 blocks. Each has the address of an absent host, so none is ever fully leased."""
+    hosts = tuple(Reservation((mac(9000 + n),), address=0x0A000082 + 2 * n) for n in range(63))
+    return VirtualLan(pool=Pool(0x0A000080, 25, 2), lease_time_s=LEASE_S, policy=Policy(reservations=hosts))
+
+
+LAYOUTS = {"etcd": EtcdSite, "locations": two_locations, "mesh": lambda: Mesh(3, **SMALL), "large": large_subnet}
+
+
+def verdict(lan):
+    return Host(lan, 0).status()["devices"]
+
+
+def within_asking(lan, attempt):
+    until = lan.now + ASKING_S
+    while not attempt():
+        if lan.now > until:
+            return False
+        lan.run_for(1)
+    return True
+
+
+def live(lan, known, seconds):
+    """Let time pass while the ``known`` devices renew. Those that get no renewal leave."""
+    until = lan.now + seconds
+    while lan.now < until:
+        known[:] = [client for client in known if lan.renew([client]) != {0}]
+        lan.run_until(max(lan.now, min([until, *(lan.now + lan.granted[client] / 2 for client in known)])))
+
+
+def befall(lan, known, rng):
+    last = len(lan.nodes) - 1
+    events = {
+        "time passes": lambda: live(lan, known, LEASE_S),
+        "crowd": lambda: lan.arrive(100),
+        "restart": lambda: lan.start(0),
+        "clock step": lambda: lan.feed(0, e.ClockStoodStill(rng.choice([300, 30 * 86400]))),
+        "link toggles": lambda: lan.partition(not lan.cut(0, 1), splits_lan=False),
+    }
+    if last in lan.stopped:
+        events["return"] = lambda: lan.start(last)
+        events["peer-down"] = lambda: lan.declare_down(last, at=0)
+    elif last:
+        events["crash"] = lambda: lan.kill(last)
+    name = rng.choice(list(events))
+    events[name]()
+    lan.run_for(75)
+    print(name, verdict(lan))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_the_verdict_agrees_with_what_devices_get(layout, seed):
+    lan = LAYOUTS[layout]()
+    rng = random.Random(f"{layout} {seed}")
+    known = lan.arrive(3)
+    assert len(known) == 3
+    if seed % 2:  # so that even a few seeds have an outage
+        lan.partition() if layout == "etcd" else lan.kill(len(lan.nodes) - 1)
+    for newcomer in range(5000, 5000 + STEPS):
+        befall(lan, known, rng)
+        said = verdict(lan)
+        renewed = [client for client in known if within_asking(lan, lambda x=client: lan.renew([x]) != {0})]
+        assert renewed == {"all": known, "none": []}.get(said["known"], renewed), said
+        known = renewed
+        said = verdict(lan)
+        ends_meanwhile = any(wait["wait_s"] and wait["wait_s"] < 2 * ASKING_S for wait in said["waits"])
+        if said["new"] == "all":
+            is_served = within_asking(lan, partial(lan.boot, newcomer))
+            # Only by trying to borrow does a mesh node learn that the other nodes have no address left either.
+            assert is_served or (layout == "mesh" and verdict(lan)["new"] != "all"), said
+        elif said["new"] == "none" and not ends_meanwhile:
+            assert not lan.arrive(1), said
+    for wait in verdict(lan)["waits"]:
+        if wait["wait_s"]:
+            live(lan, known, wait["wait_s"])
+            assert within_asking(lan, lambda: lan.arrive(1)), wait
+
+
+def test_a_site_without_etcd_serves_new_devices_until_its_blocks_are_full():
+    site = EtcdSite()
+    site.arrive(3)
+    site.partition()
+    site.run_for(60)
+    assert verdict(site)["new"] == "all"
+    assert 0 < len(site.arrive(50)) < 50
+    assert verdict(site)["text"] == "Known devices keep their addresses. New ones get none."
+    site.partition(False)
+    site.run_for(30)
+    assert verdict(site)["new"] == "all"
+    assert site.arrive(1)
+
+
+def test_a_site_that_restarts_without_etcd_renews_for_as_long_as_it_says():
+    site = EtcdSite()
+    known = site.arrive(3)
+    site.partition()
+    site.start(0)
+    site.run_for(10)
+    site.run_for(Host(site, 0).status()["registry"]["left_s"] - 120)
+    assert verdict(site)["known"] == "all"
+    assert 0 not in site.renew(known)
+    site.run_for(130)
+    assert verdict(site)["known"] == "none"
+    assert site.renew(known) == {0}
+
+
+@pytest.mark.slow
+def test_a_large_and_nearly_full_subnet_names_the_time_of_the_takeover():
+    lan = large_subnet()
+    known = lan.arrive(56)
+    lan.run_for(30)
+    lan.kill(1)
+    lan.declare_down(1, at=0)
+    known += lan.arrive(100)
+    (wait,) = verdict(lan)["waits"]
+    live(lan, known, wait["wait_s"] - 20)
+    assert not lan.arrive(1)
+    lan.run_for(20)
+    assert lan.arrive(1)
+
+
+def test_a_server_that_cannot_commit_promises_no_new_device_an_address():
+    lan = VirtualLan(1, learning_phase=False)
+    assert lan.arrive(1)
+    lan.feed(0, e.StoreHealth(False))
+    assert verdict(lan)["new"] == "none"
+    assert not lan.arrive(1)
