@@ -23,7 +23,7 @@ PAGES = {
     "reservations": ("devices?show=reserved", "#devices tbody tr"),
     "device": ("devices/{mac}", "#device li"),
     "subnets": ("subnets", "#subnets tbody tr"),
-    "servers": ("servers", "#servers li"),
+    "servers": ("servers", "#servers li, #nodes td"),
     "changes": ("changes", "#changes li"),
     "text": ("text", "textarea"),
 }

@@ -1,6 +1,7 @@
 """Take the screenshots in docs/images from a running testbed.
 
 Usage (as root): python -m tools.pictures. Needs Debian's chromium, and takes a quarter of an hour.
+With the argument "mesh", it takes only the picture of ``network-test play``, in a minute.
 """
 
 from __future__ import annotations
@@ -70,6 +71,8 @@ ROWS = 34
 TIMEOUT_S = 30
 SETTLE_S = 900  # of everyday traffic, which the charts show
 VISITORS = 24
+ROAMING_S = 45  # until the nodes of the playground differ
+BROWSER_FLAGS = ("--headless", "--no-sandbox", "--disable-gpu", "--no-first-run")
 ARGUMENTS = ("-L", "-t", "2", "-b", "3")
 
 
@@ -199,9 +202,8 @@ def terminal(mesh: Mesh, name: str, *arguments: str) -> None:
 
 def dashboard(url: str) -> None:
     """Take light, dark and phone screenshots of the dashboard."""
-    flags = ["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run"]
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_FLAGS)
         for name, scheme, width, height, address in (
             ("dashboard-light", "light", 1280, 790, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
             ("dashboard-phone", "light", 390, 844, "devices"),
@@ -222,10 +224,32 @@ def dashboard(url: str) -> None:
         browser.close()
 
 
+def playground() -> None:
+    """Take a screenshot of the Overview that ``network-test play`` links to."""
+    command = [str(ROOT / "network-test"), "play"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as mesh:
+        try:
+            link = next(line.strip() for line in mesh.stdout or () if "#token=" in line)
+            time.sleep(ROAMING_S)
+            with sync_playwright() as playwright:
+                browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_FLAGS)
+                page = browser.new_context(viewport={"width": 1280, "height": 804}, color_scheme="light").new_page()
+                page.goto(link)
+                page.locator("#nodes").wait_for()
+                page.locator("#subnets").wait_for()
+                page.screenshot(path=str(IMAGES / "dashboard-mesh.png"))
+                browser.close()
+        finally:
+            mesh.communicate("quit\n")
+
+
 def main() -> None:
     """Take all screenshots."""
     if shutil.which("chromium") is None:
         sys.exit("chromium is not on the PATH; run tools/unpack, and add build/programs/bin")
+    playground()
+    if sys.argv[1:] == ["mesh"]:
+        return
     kernel.isolate()
     with Netlink() as netlink:
         netlink.set_up(netlink.links()["lo"].index)

@@ -358,7 +358,7 @@ CLIENT_COLUMNS = (
     ("connected", 0),
 )
 VENDOR_CHARACTERS = 12  # width of the vendor column
-_WIDTHS = (100, 115)  # the terminal widths that the columns "MAC address" and "connected" need
+_WIDTHS = (100, 115)  # the terminal widths that the last two columns of clients and of nodes need
 
 
 def clients(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
@@ -486,16 +486,16 @@ def peers(rows: Sequence[replies.Peer]) -> RenderableType:
 
 def nodes(rows: Sequence[replies.MeshNode], status: replies.Status) -> RenderableType:
     """Render the nodes of a mesh as a table. The summary comes last, where a long table does not push it away."""
-    numbers = ("devices", "pool", "seen", "loss")
-    names = ("name", "state", *numbers, "software", "address")
-    shown = len(names) - (console().width < max(_WIDTHS))
-    result = table(*names[:shown], right=numbers)
+    numbers = ("devices", "pool", "seen")
+    names = ("name", "state", *numbers, "software", "loss", "address")
+    shown = len(names) - sum(console().width < width for width in _WIDTHS)
+    result = table(*names[:shown], right=(*numbers, "loss"))
     for row in rows:
         loss = None if row["loss"] is None else f"{100 * row['loss']:.0f} %"
         ago = f"over {duration(status['uptime_s'])}" if row["heard_ago_s"] is None else duration(row["heard_ago_s"])
         seen = "now" if row["state"] == "this node" else f"{ago} ago"
-        figures = (count(row["devices"]), _percent(row["share"]), seen, loss)
-        cells = (row["name"] or row["address"], row["state"], *figures, row["software"], row["address"])
+        figures = (count(row["devices"]), _percent(row["share"]), seen)
+        cells = (row["name"] or row["address"], row["state"], *figures, row["software"], loss, row["address"])
         result.add_row(*map(text, cells[:shown]), style=_NODE_STYLES.get(row["state"], ""))
     mesh = status.get("mesh")
     return Group(result if rows else Text("No node matches.", "dim"), *([Text(""), _nodes_heard(mesh)] if mesh else []))

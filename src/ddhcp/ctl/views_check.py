@@ -34,17 +34,19 @@ def check(reply: replies.Check) -> RenderableType:
     verdict = Text(f"\nChecked {checked}{left_out}: ")
     counted = "1 finding" if number == 1 else f"{number or 'no'} findings"
     verdict.append(counted, HEALTH_STYLES.get(reply["result"], ""))
-    return Group(_subnets(reply["subnets"]), verdict, *problem_lines(reply["findings"]))
+    silent = {server["name"] for server in reply["servers"] if server["state"] in ("no-answer", "absent")}
+    return Group(_subnets(reply["subnets"], silent), verdict, *problem_lines(reply["findings"]))
 
 
-def _subnets(rows: Sequence[replies.CheckedSubnet]) -> RenderableType:
+def _subnets(rows: Sequence[replies.CheckedSubnet], silent: set[str]) -> RenderableType:
     result = table("subnet", "redundancy", "server", "result")
     for row in rows:
         state = redundancy_state(row["redundancy"])
         subnet_cells = (text(row["network"]), text(state, REDUNDANCY_STYLES.get(state, "")))
         for server in row["redundancy"]["servers"]:
-            is_mesh_node = state == "mesh" and server["state"] == "unproven"
-            evidence = "serves its own clients" if is_mesh_node else _evidence(server)
+            evidence = _evidence(server)
+            if state == "mesh" and server["state"] == "unproven":
+                evidence = "does not answer" if server["name"] in silent else "serves its own clients"
             result.add_row(*subnet_cells, text(server["name"]), text(evidence))
             subnet_cells = (Text(""), Text(""))  # only a subnet's first row names it
     return result

@@ -21,10 +21,12 @@ from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.settings import parse
 from ddhcp.sim.disk import Disk
-from ddhcp.swarm import SwarmCodec
+from ddhcp.swarm import Hello, SwarmCodec
 from support.api_host import CLASSIC, CONFIG, POOL, Host, lease, problem_names
 from support.cluster import KEYED, VirtualCluster, command, pass_time
 from support.ctl_daemon import Daemon
+from support.served_cluster import ServedCluster
+from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
 NAMES = ("hall", "cafe", "roof-10", "roof-2", "mill")
@@ -99,15 +101,17 @@ def ctl(tmp_path, capsys):
 def test_ddhcpctl_calls_no_node_unproven_and_lists_a_dead_one_first(ctl):
     mesh = Mesh()
     lease(mesh.swarm, 1, 1)
-    for name in ("status", "subnets"):
+    for name in ("status", "subnets", "check"):
         shown = ctl(mesh, name)
         assert "mesh" in shown
         assert "unproven" not in shown
     mesh.kill_mill()
+    assert re.search("mill +does not answer", ctl(mesh, "check"))
     lines = ctl(mesh, "peers").splitlines()
     assert [line.split()[0] for line in lines[1:6]] == ["mill", "hall", "cafe", "roof-2", "roof-10"]
     assert re.match(r"cafe +heard +1 +[0-9.]+ % +\d+s ago", lines[3])
     assert WITHOUT_MILL in ctl(mesh, "status")
+    assert "mill" not in ctl(mesh, "subnets")
     assert [row["name"] for row in json.loads(ctl(mesh, "peers", "missing", "--json"))["nodes"]] == ["mill"]
 
 
@@ -225,13 +229,52 @@ def test_both_sides_of_a_split_name_the_other_and_offer_no_retirement():
     assert mesh.views() == {("5 of 5 nodes heard.", "ok")}
 
 
+def test_a_pair_is_no_mesh():
+    lan = VirtualLan()
+    lan.arrive(1)
+    lan.kill(1)
+    lan.run_for(60)
+    assert Host(lan, 0).status()["mesh"] is None
+
+
+def test_a_large_mesh_is_queried_once_however_often_its_table_is_read():
+    pool = replace(POOL, block_size=4)
+    with ServedCluster(replace(CONFIG, pool=pool)) as mesh:
+        for number in range(297):
+            codec = SwarmCodec(number.to_bytes(8, "big"), pool.prefix, pool.prefix_len, pool.block_size)
+            hello = codec.write(Hello(False, 0, bytes(8), "ddhcp", name=f"mast-{number}"))
+            for data in (hello, codec.update_claim([(100 + number, 700)])):
+                mesh.swarm.feed(0, e.SwarmReceived(data, CLASSIC[:13] + b"\1" + number.to_bytes(2, "big"), True))
+        assert mesh.api("GET", "/status")["mesh"]["text"] == "300 of 300 nodes heard."
+        first = mesh.api("GET", "/nodes?limit=8")
+        assert (first["total"], len(first["nodes"])) == (300, 8)
+        mesh.swarm.run_for(10)
+        memos = []
+        mesh.swarm.on_memo = lambda node, effect: memos.append(effect)
+        found = mesh.api("GET", "/nodes?search=mast-29&sort=name&descending=true")["nodes"]
+        assert [row["name"] for row in found] == [f"mast-{number}" for number in (*range(296, 289, -1), 29)]
+        assert memos == []
+
+
+def hear_classic(swarm):
+    codec = SwarmCodec(bytes(range(8)), POOL.prefix, POOL.prefix_len, POOL.block_size)
+    taken = {index for node in swarm.nodes for index in node.own_blocks(swarm.now)}
+    claim = codec.update_claim([(max(set(range(POOL.block_count - 1)) - taken), 60)])
+    swarm.feed(0, e.SwarmReceived(claim, CLASSIC, True))
+
+
+def test_leases_among_classic_nodes_are_not_called_replicated():
+    swarm = VirtualSwarm(1, CONFIG)
+    swarm.run_for(20)
+    lease(swarm, 0, 1)
+    hear_classic(swarm)
+    assert Host(swarm, 0).status()["failover"]["headline"] == "Not replicated"
+
+
 def test_a_classic_node_counts_may_lose_an_announcement_and_can_be_retired():
     mesh = Mesh()
     host = mesh.hosts[0]
-    codec = SwarmCodec(bytes(range(8)), POOL.prefix, POOL.prefix_len, POOL.block_size)
-    taken = {index for node in mesh.swarm.nodes for index in node.own_blocks(mesh.swarm.now)}
-    claim = codec.update_claim([(max(set(range(POOL.block_count - 1)) - taken), 60)])
-    mesh.swarm.feed(0, e.SwarmReceived(claim, CLASSIC, True))
+    hear_classic(mesh.swarm)
     row = mesh.table()["fe80::99"]
     assert (row["state"], row["devices"], row["addresses"]) == ("heard", None, POOL.block_size)
     while "silent" not in {peer["state"] for peer in host.ask("peers")["peers"]}:

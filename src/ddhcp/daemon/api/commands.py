@@ -465,7 +465,7 @@ class Api:
 
     def _retire(self, arguments: Arguments) -> replies.Retired:
         now = self._clock()
-        mesh = MeshNodes(self._node, self._node.inspect.peers(now), self.cluster.lease_query, now)
+        mesh = MeshNodes(self._node, self._node.inspect.peers(now), self.cluster, now)
         return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, now, mesh.missing)
 
     def _rotate_key(self, arguments: Arguments) -> Deferred[replies.KeyRotated]:

@@ -17,7 +17,7 @@ def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -
     """Return up to ``limit`` peers, the most recently heard first."""
     inspect = node.inspect
     peers = inspect.peers(now)
-    mesh = MeshNodes(node, peers, cluster.lease_query, now)
+    mesh = MeshNodes(node, peers, cluster, now)
     if mesh.members:
         peers = [*inspect.absent(now), *peers]
     members = {peer.address for peer in mesh.members}
@@ -27,8 +27,7 @@ def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -
     for peer in reversed(peers[-limit:]):
         row = peer_row(peer, inspect.locator(peer.address))
         row["blocks"] = blocks[peer.address]
-        # A peer that has not answered a lease query may have failed, although it is not overdue yet.
-        if peer.state == "up" and cluster.lease_query.is_silent(peer.address, now - peer.heard_ago_s):
+        if peer.state == "up" and cluster.is_silent(peer, now):
             row["state"] = "silent"
         if peer.address in members:
             row["presence"] = "missing" if peer.address in missing or peer.state == "unheard" else "heard"

@@ -16,6 +16,7 @@ from typing import Final
 from ...core import Node
 from ...core import events as e
 from ...core.effects import HeardMemo
+from ...core.views import PeerView
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...store.history import HistoryQuery
 from ..host_names import HostNames
@@ -295,6 +296,11 @@ class ClusterDispatcher:
             # An older peer knows only the low 32 bits of the number that stands for an IPv6 address.
             message = replace(message, address=self._node.inspect.slots.as_known_to(address, message.address))
         self._feed(e.SendMemo(m.write(message), address))
+
+    def is_silent(self, peer: PeerView, now: float) -> bool:
+        """Return whether a peer has sent nothing since it missed a lease query. It need not be overdue yet."""
+        heard_at = now - peer.heard_ago_s
+        return self.lease_query.is_silent(peer.address, heard_at) or self.lease_query6.is_silent(peer.address, heard_at)
 
     def reachable(self, now: float) -> list[NodeIdentity]:
         """Return the peers that are up and read management messages."""

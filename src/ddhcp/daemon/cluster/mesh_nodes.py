@@ -15,28 +15,28 @@ from ...core.membership.discovery import ANSWERED_WITHIN_S
 from ...core.membership.persisted_peers import ABSENT_KEPT_S
 from ...core.state.peers import MISSING_AFTER
 from ...core.views import PeerView
-from .lease_query import LeaseQuery
+from .dispatcher import ClusterDispatcher
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-MAX_NAMED: Final = 8  # missing nodes in the status
+MAX_NAMED: Final = 4  # missing nodes in the status
 
 
 class MeshNodes:
-    """The other nodes of this node's mesh, by its ``peers`` and their answers to the last lease ``query``.
+    """The other nodes of this node's mesh, by its ``peers`` and their answers to the last lease query.
 
     ``members``: empty if this node is in no mesh. ``missing``: the most recent loss comes first. ``is_split``: several
     nodes are out of reach, and they are half of the mesh or more.
     """
 
-    def __init__(self, node: Node, peers: Sequence[PeerView], query: LeaseQuery, now: float) -> None:
+    def __init__(self, node: Node, peers: Sequence[PeerView], cluster: ClusterDispatcher, now: float) -> None:
         recent = [x for x in (*peers, *node.inspect.absent(now)) if x.has_served and x.silent_s < ABSENT_KEPT_S]
         others = [x for x in recent if not x.is_partner]
         if len(others) < len(recent):  # a server that replaces a partner learns of its predecessor, and never hears it
             others = [x for x in others if x.state != "unheard"]
         self.members = recent if others and node.inspect.registry(now) is None else []
-        lost = [x for x in self.members if _is_lost(x) or query.is_silent(x.address, now - x.heard_ago_s)]
+        lost = [x for x in self.members if _is_lost(x) or cluster.is_silent(x, now)]
         # Half of the mesh is not late by chance, so a split is reported sooner than a single node.
         late = {x.address: x for x in (*lost, *filter(_is_late, self.members))}
         running = [x for x in self.members if not x.is_partner and x.state != "stopped"]

@@ -72,6 +72,8 @@ class FailoverVerdict:
         up = [peer for peer in view.peers if peer.state == "up"]
         unproven = [each for each in self._used if each.state == UNPROVEN]
         if any(each.is_mesh for each in unproven):
+            if view.leases and not view.peers:  # as among ddhcpd nodes
+                return None, "Not replicated", "Clients can roam, but no other node keeps copies of the leases."
             return "ok", "Replicated", "All leases are replicated, but clients must roam to reach another server."
         if len(up) < len(view.peers):
             return WARNING, "Degraded", f"{len(up)} of {counted(len(view.peers), 'other server')} up."

@@ -58,7 +58,7 @@ class Health:
         self._shared: tuple[replies.Status, list[Finding]] | None = None
         self._shared_until = 0.0
         self._started_at = time.time()
-        self.subnets = SubnetRedundancy(node, cluster.evidence)
+        self.subnets = SubnetRedundancy(node, cluster)
         self.alerts: AlertSender | None = None
         self.tokens: Callable[[], Tokens] = dict  # of the HTTP server
 
@@ -135,7 +135,7 @@ class Health:
         found += admitted.findings()
         found += service_findings(node, redundancy, now)
         found += redundancy_findings(node, redundancy, now)
-        mesh = MeshNodes(node, peers, self._cluster.lease_query, now)
+        mesh = MeshNodes(node, peers, self._cluster, now)
         found += island_findings(mesh)
         ipv6 = None
         if totals.ipv6 is not None:

@@ -24,7 +24,8 @@ from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings import Settings, dhcp
-from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
+from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated
 from ..cluster.reports import NEVER, Answer, SubnetReport
 from .findings import WAITS
 from .muted import MUTED
@@ -365,11 +366,12 @@ class _Peers(NamedTuple):
 
 
 class SubnetRedundancy:
-    """Judges the subnets of ``node`` by the servers' latest reports, which ``evidence`` collects."""
+    """Judges the subnets of ``node`` by the servers' latest reports, which ``cluster`` collects."""
 
-    def __init__(self, node: Node, evidence: Evidence) -> None:
+    def __init__(self, node: Node, cluster: ClusterDispatcher) -> None:
         self._node = node
-        self._evidence = evidence
+        self._evidence = cluster.evidence
+        self._is_silent = cluster.is_silent
         # The cached judgements, what they were made from, and when they expire.
         self._cached: dict[str, Judgement] = {}
         self._cached_plan: object = None
@@ -413,7 +415,8 @@ class SubnetRedundancy:
         # After a start, the core counts a stored partner as up until it has had the time to answer.
         unheard = {peer.address for peer in peers if peer.state == "unheard"}
         absent = {peer for peer in partners if not is_up[peer] or peer in unheard}
-        others = [peer.address for peer in peers if peer.state == "up" and peer.address not in is_up]
+        peers.sort(key=lambda peer: (not peer.name, peer.name, peer.address))
+        others = [x.address for x in peers if x.state == "up" and not (x.address in is_up or self._is_silent(x, now))]
         return _Peers(
             partners=partners,
             absent=absent,

@@ -27,7 +27,7 @@ function lastContact({ state, heard_ago_s: ago }) {
 function Row({ node, hasDetails }) {
   const name = node.name || node.address;
   const details = [node.software, node.name && node.address, node.loss >= 0.005 && `${Math.round(node.loss * 100)}% loss`];
-  const devices = html`${count(node.devices)}<span class="narrow"> ${node.devices === 1 ? "device" : "devices"}</span>`;
+  const devices = node.devices === null ? "–" : html`${count(node.devices)}<span class="narrow"> ${node.devices === 1 ? "device" : "devices"}</span>`;
   return html`
     <tr>
       <td>
