@@ -47,7 +47,6 @@ FIXED_SEEDS = (
 # A dead node misses a lowering, and then a raise; a raise follows a lost disk; a retired node's claim is restored.
 MESH_SEEDS = (11, 15, 24)
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
-SEEDS = dict.fromkeys((*FIXED_SEEDS, *range(FIRST_SEED, LAST_SEED + 1)))
 
 
 class History:
