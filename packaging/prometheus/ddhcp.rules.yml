@@ -318,6 +318,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Prefix routes failing"
           description: "A route to a delegated prefix cannot be added or removed. Check that the daemon has CAP_NET_ADMIN."
+      - alert: DdhcpServerSlow
+        expr: ddhcp_problem{name="server-slow"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Server too slow"
+          description: "The disk or the CPU is so slow that clients wait for seconds. A server with a healthy partner gives way. Check the disk and the machine's load."
       - alert: DdhcpDiskNearlyFull
         expr: ddhcp_problem{name="disk-nearly-full"} == 1 unless on (job, instance) ddhcp_problem{name=~"store-failing"} == 1
         for: 5m

@@ -21,6 +21,7 @@ from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.store import database as store_module
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import SqliteStore
+from ddhcp.store.pace import Pace
 
 TIMEOUT_S = 30.0
 COUNTERS = ("daemon.commit_errors", "daemon.answers_withheld")
@@ -237,3 +238,30 @@ def test_a_hanging_commit_counts_as_a_failure_until_it_completes(
     assert store_health(harness) == [False]
     harness.settle()
     assert (store_health(harness), harness.sent) == ([False, True], [ack(1)])
+
+
+def test_a_late_commit_is_no_recovery_but_timely_trials_are(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    durations = [7.0, 0.1, 7.0, 0.1, 0.1, 0.1, 0.1, 0.1]
+    note = Pace.note
+    monkeypatch.setattr(Pace, "note", lambda pace, seconds: note(pace, durations.pop(0)))
+    monkeypatch.setattr("ddhcp.store.pace.MAX_TRIAL_GAP_S", 0.0)
+    harness = Harness(tmp_path / "leases.sqlite")
+    with contextlib.closing(harness.committer):
+        harness.emit(row(1), ack(1))
+        seen = []
+        for _ in range(8):
+            assert select.select([harness.committer.fileno()], [], [], TIMEOUT_S)[0]
+            harness.runner.on_committed(0.0)
+            harness.runner.flush()
+            seen.append(harness.runner.slowness)
+    assert seen == ["the disk is too slow"] * 7 + [None]
+    assert harness.script.events[1:] == [e.Slowness(True), e.Slowness(False)]
+    assert harness.sent == [ack(1)]
+
+
+def test_a_rebuilt_node_learns_again_that_it_is_slow(harness: Harness) -> None:
+    harness.runner.set_starved(True)
+    harness.runner.flush()
+    harness.runner.node_was_reset()
+    harness.runner.flush()
+    assert harness.script.events == [e.Slowness(True)] * 2

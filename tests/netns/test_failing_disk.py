@@ -9,6 +9,8 @@ import contextlib
 import fcntl
 import os
 import random
+import shutil
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -18,7 +20,7 @@ from pathlib import Path
 
 import pytest
 from bench.kills import Load, Tally, check, daemon
-from bench.network import CLIENTS_END, realms
+from bench.network import CLIENTS_END, inside, realms
 
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
@@ -166,6 +168,47 @@ def test_the_daemon_recovers_from_a_locked_database(site: Site) -> None:
         assert_degraded(site)
         intruder.execute("rollback")
     assert_recovered(site)
+
+
+@pytest.fixture
+def ext4(tmp_path: Path, isolated: None) -> Iterator[Path]:
+    image, place = tmp_path / "image", tmp_path / "disk"
+    place.mkdir()
+    subprocess.run(["mke2fs", "-q", "-t", "ext4", "-b", "4096", image, "24M"], check=True)
+    subprocess.run(["mount", "-o", "loop", image, place], check=True)
+    shutil.chown(place, "nobody")
+    (place / "log").symlink_to(tmp_path / "log")
+    yield place
+    subprocess.run(["umount", "--lazy", place], check=True)
+
+
+@pytest.mark.slow
+def test_a_daemon_without_root_renews_on_a_full_ext4_across_restarts(
+    ext4: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """ext4 keeps its last blocks for root, so space that the daemon frees is lost to it."""
+    capabilities = "+net_admin,+net_raw,+net_bind_service,+dac_read_search"
+    as_nobody = ("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", f"--inh-caps={capabilities}")
+    as_nobody += (f"--ambient-caps={capabilities}",)
+    monkeypatch.setattr("bench.kills.inside", lambda realm, command: inside(realm, [*as_nobody, *command]))
+    (tmp_path / "ddhcp.toml").write_text("store.renewal-slack = 0")
+    options = ("-F", str(tmp_path / "ddhcp.toml"), "-L", "-s", "100")
+    tally = Tally()
+    with realms():
+        known = Load(CLIENTS_END, random.Random(1), tally, count=80, release_share=0)
+        for end in (signal.SIGTERM, signal.SIGKILL, signal.SIGTERM):
+            with daemon(ext4, *options) as process:
+                assert known.serve_all(PATIENCE_S * 2)
+                subprocess.run(["sh", "-c", "cat /dev/zero >>syslog"], cwd=ext4, capture_output=True, check=False)
+                assert shutil.disk_usage(ext4).free == 0
+                wanted = tally.acks + 2000
+                while tally.acks < wanted:
+                    assert known.serve_all(PATIENCE_S)
+                process.send_signal(end)
+                process.wait(PATIENCE_S)
+            check(ext4 / "leases.sqlite", known.clients, boot_time(), tally)
+    assert tally.failures == 0
+    assert "store-failed" not in (tmp_path / "log").read_text()
 
 
 def delete(path: Path) -> None:

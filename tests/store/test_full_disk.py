@@ -12,8 +12,8 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
-from ddhcp.core.effects import SaveLease
-from ddhcp.core.records import StoredLease
+from ddhcp.core.effects import SaveLease, SavePast
+from ddhcp.core.records import StoredLease, StoredPast
 from ddhcp.store import disk_space
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.location import stored_pool
@@ -65,6 +65,39 @@ def test_commits_go_on_after_each_restart(path, has_index):
                 store.commit([SaveLease(lease(address, hostname=b"%d" % number))])
 
 
+def test_renewals_go_on_if_the_disk_fills_while_new_leases_are_in_the_log(path):
+    with contextlib.closing(SqliteStore(path)) as store:
+        for address in range(1, 200):
+            store.commit([SaveLease(lease(address, bytes(60)))])
+        fill(path)
+        for number in range(1500):  # more than the log holds
+            store.commit([SaveLease(lease(1, b"%d" % number))])
+        assert not store.is_full
+
+
+def test_the_last_pages_are_left_to_renewals_until_there_is_space_again(path):
+    def grant(address, at):
+        return [SaveLease(lease(address, b"%60d" % at)), SavePast(StoredPast(address, at.to_bytes(6), at, None), 0.0)]
+
+    with contextlib.closing(SqliteStore(path)) as store:
+        store.commit(grant(1, 1))
+        fill(path)
+        leases = 1
+        while not store.is_full:
+            leases += 1
+            store.commit(grant(leases, leases))
+        assert leases > 200
+    fill(path)
+    with contextlib.closing(SqliteStore(path)) as store:
+        for number in range(3000):  # each would add a row to the history
+            store.commit(grant(1 + number % leases, 10_000 + number))
+        assert store.is_full
+        path.with_name("syslog").unlink()
+        store.commit([])
+        assert not store.is_full
+        assert len(store.reread().leases) == leases
+
+
 def test_readers_return_with_the_space(path):
     stop_on_a_full_disk(path)
     Path(f"{path}-shm").unlink()
@@ -78,8 +111,9 @@ def test_readers_return_with_the_space(path):
 
 def test_commits_that_the_database_has_no_room_for_stay_in_the_log(path):
     with contextlib.closing(SqliteStore(path)) as store:
-        store.commit([SaveLease(lease(address)) for address in range(1, 2000)])
+        store.commit([SaveLease(lease(1))])
         fill(path)
+        store.commit([SaveLease(lease(address, bytes(255))) for address in range(1, 2000)])
     with contextlib.closing(SqliteStore(path)) as store:
         assert addresses(store.load()) == list(range(1, 2000))
 

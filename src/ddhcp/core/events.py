@@ -400,6 +400,13 @@ class StoreHealth:
     is_writable: bool
 
 
+@dataclass(slots=True, frozen=True)
+class Slowness:
+    """The disk or the CPU has become too slow for timely answers, or has recovered."""
+
+    is_slow: bool
+
+
 Event = (
     Start
     | Stop
@@ -426,6 +433,7 @@ Event = (
     | SendFailed
     | DeclarePeerDown
     | StoreHealth
+    | Slowness
     | RetirePeer
     | EndWaits
     | ClientLink6Up

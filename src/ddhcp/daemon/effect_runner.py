@@ -25,6 +25,9 @@ from .logs.event_log import EventLog
 
 ERROR_LOG_INTERVAL_S = 60.0  # between log lines about the same disk error
 _STALLED: Final = "the disk does not respond"
+ONLY_RENEWALS: Final = "the disk is full"
+_SLOW_DISK: Final = "the disk is too slow"
+_STARVED: Final = "the process gets too little CPU time"
 _perf_counter: Final = perf_counter  # Final avoids a global lookup in compiled code
 
 
@@ -50,7 +53,7 @@ class EffectRunner(Outbox):
     * ``on_memo`` receives the management messages ("memos") of peers.
     * ``on_rows`` may add to a batch of store rows, and ``row_listeners`` see each row, even without a store.
     * ``handling`` measures the time to process a DHCP message, without the commit.
-    * ``store_error`` says why the latest commit failed, or is None.
+    * ``store_error`` says why new leases cannot be stored, or is None. ``slowness``: why answers are late, or None.
     """
 
     def __init__(
@@ -82,6 +85,8 @@ class EffectRunner(Outbox):
         self.row_listeners: list[Callable[[f.StoreEffect], None]] = []
         self.has_stopped = False
         self.store_error: str | None = None
+        self.slowness: str | None = None
+        self._is_starved = False
         self.handling = Histogram(HANDLING_BOUNDS_S)
 
     def feed(self, event: e.Event, now: float) -> None:
@@ -139,6 +144,7 @@ class EffectRunner(Outbox):
 
     def flush(self) -> None:
         """Submit this loop iteration's lease database writes, with the replies that must wait for their commit."""
+        self._review_slowness()
         if self.store_error is None and self._committer.is_stalled:
             now = boot_time()
             self._on_failed(_STALLED, 0, now)
@@ -159,14 +165,17 @@ class EffectRunner(Outbox):
                     self.feed(event, now)
                 self._set_store_error(batch.error, now)
                 continue
-            if self._failing_since is not None:
+            error = ONLY_RENEWALS if self._committer.is_full else None
+            if error is not None:
+                self._log_fault(error, now)
+            elif self._failing_since is not None:
                 self._log.write(logging.WARNING, "store-recovered", {"seconds": round(now - self._failing_since)})
                 self._failing_since = None
             self.saved(batch.rows.values())
             if batch.is_recreated:
                 self._save_everything(now)
             self.written(batch.waiting, now)
-            self._set_store_error(None, now)
+            self._set_store_error(error, now)
 
     def _set_store_error(self, error: str | None, now: float) -> None:
         """Record the state of the lease store, and notify the node when it changes."""
@@ -175,11 +184,39 @@ class EffectRunner(Outbox):
         if has_changed:
             self.feed_guarded(e.StoreHealth(error is None), now)
 
+    def set_starved(self, is_starved: bool) -> None:
+        """Record whether the process gets too little CPU time. The node learns of that at the next flush."""
+        self._is_starved = is_starved
+
+    def _review_slowness(self) -> None:
+        """Notify the node when the machine becomes slow or recovers."""
+        was_slow = self.slowness is not None
+        if self._is_starved:  # commits are then late too
+            self.slowness = _STARVED
+        else:
+            self.slowness = _SLOW_DISK if self._committer.is_slow else None
+        if was_slow == (self.slowness is not None):
+            return
+        if was_slow:
+            self._log.write(logging.WARNING, "server-timely")
+        else:
+            self._log.write(logging.ERROR, "server-slow", {"because": self.slowness})
+        self.feed_guarded(e.Slowness(not was_slow), boot_time())
+
+    def node_was_reset(self) -> None:
+        super().node_was_reset()
+        self.store_error = None  # as the node now assumes, so that a lasting fault is reported to it again
+        self.slowness = None
+
     def _on_failed(self, error: str, withheld: int, now: float) -> None:
-        """Count a failed lease store commit and its ``withheld`` datagrams, and log it at a limited rate."""
+        """Count a failed lease store commit and its ``withheld`` datagrams, and log it."""
         self._counters["daemon.commit_errors"] += 1
         self._counters["daemon.answers_withheld"] += withheld
         self._withheld += withheld
+        self._log_fault(error, now)
+
+    def _log_fault(self, error: str, now: float) -> None:
+        """Log a fault of the disk at a limited rate."""
         if self._failing_since is None:
             self._failing_since = now
             self._logged_at = -ERROR_LOG_INTERVAL_S

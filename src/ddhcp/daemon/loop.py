@@ -15,6 +15,7 @@ import selectors
 import signal
 import socket
 import sqlite3
+import time
 from collections.abc import Callable
 from functools import partial
 from types import FrameType
@@ -24,6 +25,7 @@ from ..settings import schema
 from ..store.contents import StoreContents
 from ..system.clock import boot_time, wall_minus_boot
 from .cluster.legacy_reservations import migrate_hosts
+from .runtime.starvation import Starvation
 from .runtime.timed_parts import EXCEPTION_BACKOFF_S
 from .runtime.timer import BootTimer
 from .wiring import Parts
@@ -65,6 +67,8 @@ class Loop:
         self._timed.add(self._rebuild_deadline)
         self._timed.add(lambda: parts.stop_by)
         self._timed.add(parts.service.deadline)
+        starvation = Starvation(time.process_time, self._effect_runner.set_starved, boot_time())
+        self._timed.add(starvation.deadline, starvation.run)
 
     def install_signal_handlers(self) -> None:
         """Route SIGTERM, SIGINT and SIGHUP through the event loop."""

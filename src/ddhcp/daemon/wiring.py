@@ -33,7 +33,7 @@ from .cluster.group_check import GroupCheck
 from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
 from .core_config import for_mesh, network_mismatches, network_warnings
-from .effect_runner import EffectRunner
+from .effect_runner import ONLY_RENEWALS, EffectRunner
 from .health.daemon_checks import DaemonState
 from .health.status import Health
 from .history.query import History
@@ -294,6 +294,8 @@ class Parts:
         """Return the daemon state that health checks need."""
         names = self.optional.names
         access = self.optional.access
+        runner = self.effect_runner
+        is_muted = self.node.inspect.is_muted
         return DaemonState(
             server_interface=self.links.peers.name,
             server_link_up=self.links.peers.is_up,
@@ -308,7 +310,9 @@ class Parts:
             store="sqlite" if self.store.is_durable else "memory",
             dhcp6=self.links.dhcp6_status(),
             addresses=self._addresses.of_clients(),
-            store_error=self.effect_runner.store_error,
+            store_error=runner.store_error or (runner.slowness if is_muted else None),
+            slowness=runner.slowness,
+            only_renews=runner.store_error == ONLY_RENEWALS and not is_muted,
             is_broken=self.guarded.is_broken,
             was_store_corrupt=self._was_store_corrupt,
             uptime_s=boot_time() - self._began_at,

@@ -167,6 +167,11 @@ class Changes:
                 self._others[key_of(effect)] = effect
 
     @property
+    def is_empty(self) -> bool:
+        """Whether the batch changes no row."""
+        return not (self._leases or self._others or self._history)
+
+    @property
     def fits_one_statement(self) -> bool:
         """Whether the batch only saves leases, and few enough for one SQL statement."""
         return not self._others and not self._history and 0 < len(self._leases) <= ROWS_PER_STATEMENT

@@ -16,11 +16,12 @@ from typing import Final
 from ..core.effects import Effect, Key, StoreEffect, key_of
 from ..primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from .database import Store
+from .pace import SLOW_AFTER_S
 from .writer import CommitResult, Writer, WriterExited
 
 # Effects that may wait for a commit, three per reply. The excess is dropped, and its clients retransmit.
 MAX_WAITING: Final = 24576
-STALLED_AFTER_S = 5.0  # a commit that takes longer counts as failing: its clients have retransmitted by then
+STALLED_AFTER_S = 60.0  # a commit that takes longer counts as failing: its clients have given up by then
 CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdown
 
 
@@ -49,7 +50,7 @@ class Committer:
 
     A durable store is handed over to ``writer`` (by default a new process) and must not be used elsewhere. ``fileno()``
     is readable when :meth:`take_done` has results. Rows of a failed commit are retried. ``durations``: of successful
-    commits. ``failure``: why the writer is gone, "" while it runs.
+    commits. ``failure``: why the writer is gone, "" while it runs. ``is_full``: the store has room only for renewals.
     """
 
     def __init__(self, store: Store, writer: Writer | None = None) -> None:
@@ -60,6 +61,8 @@ class Committer:
         self._began_at = 0.0
         self.dropped = 0  # effects beyond ``MAX_WAITING``
         self.failure = ""
+        self._was_slow = False  # at the latest result
+        self.is_full = False
         self.durations = Histogram(COMMIT_BOUNDS_S)
         handover = store.hand_over()
         self._writer: Writer | None = None
@@ -86,6 +89,11 @@ class Committer:
     def is_stalled(self) -> bool:
         """Whether the current lease store commit has been running for more than ``STALLED_AFTER_S``."""
         return self._in_flight is not None and time.monotonic() - self._began_at > STALLED_AFTER_S
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether the disk is too slow, judged by the earlier commits or by the current one."""
+        return self._was_slow or (self._in_flight is not None and time.monotonic() - self._began_at > SLOW_AFTER_S)
 
     def put(self, rows: Iterable[StoreEffect], waiting: Iterable[Effect]) -> None:
         """Queue lease database rows for commit, with the replies and other actions (``waiting``) that need them."""
@@ -145,12 +153,14 @@ class Committer:
     def _conclude(self, result: CommitResult) -> Batch:
         """Return the batch that a result completes, and begin the next commit."""
         if result.is_retry or self._in_flight is None:
-            batch = Batch()  # the writer has retried failed rows by itself, and no reply waits for those
+            batch = Batch()  # the writer has committed by itself, and no reply waits for that
         else:
             batch = self._in_flight
             self._in_flight = None
         if self._unwritten:
             batch.rows = self._unwritten | batch.rows
+        self._was_slow = result.is_slow
+        self.is_full = result.is_full
         batch.error = result.error
         batch.is_recreated = result.is_recreated
         self._unwritten = {} if batch.error is None else batch.rows

@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Protocol
 
 from ..console.errors import StartError
-from ..core.effects import StoreEffect
+from ..core.effects import SavePast, StoreEffect
 from ..core.pool import Pool
 from ..system.clock import boot_id, boot_time, wall_minus_boot
 from ..system.durable_files import make_directory
-from . import disk_space, stored_files
+from . import disk_space, free_pages, stored_files
 from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
 from .lease_rows import insert_leases
@@ -109,6 +109,7 @@ class SqliteStore:
 
     A corrupt file is renamed, never deleted, and replaced by an empty one. After a failed commit the file is reopened,
     to find a remounted disk. ``pool``: the configured pool with its slots; by default the one recorded in the file.
+    ``is_full``: the space that is left suffices only for renewals, so the lease history is not written.
     """
 
     is_durable = True
@@ -131,6 +132,8 @@ class SqliteStore:
 
     def _set_up(self, path: Path, pool: PoolRow | None, wall_minus_boot: float, *, is_clock_saved: bool) -> None:
         self.path: Path = path
+        self.is_full = False
+        self._rows_until_check = 0  # of the free pages
         self._pool = pool
         self._db: sqlite3.Connection | None = None
         self._is_recreated = False  # reported with the next successful commit
@@ -182,6 +185,34 @@ class SqliteStore:
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write changes in one synced transaction. Returns True if the database had to be recreated."""
+        rows = [row for row in effects if not isinstance(row, SavePast)] if self.is_full else list(effects)
+        changes = Changes(rows)
+        try:
+            self._attempt(changes)
+        except sqlite3.OperationalError:
+            if not disk_space.is_full(self.path):
+                raise
+            self._attempt(changes)  # the log could not grow, but closing the database has emptied the log
+        self._rows_until_check -= len(rows)
+        is_check_due = self._rows_until_check <= 0 or self.is_full
+        if is_check_due and not self._replenish():
+            self.disconnect()  # rolls back
+        is_new = self._is_recreated
+        self._is_recreated = False
+        return is_new
+
+    def _replenish(self) -> bool:
+        """Check the free pages. Returns False after an error, which may leave a transaction open."""
+        self._rows_until_check = free_pages.ROWS_PER_CHECK
+        try:
+            self.is_full = not free_pages.replenish(self._connection(), self.path)
+        except (sqlite3.Error, OSError):  # the next commit reports a lasting fault
+            self.is_full = disk_space.is_full(self.path)
+            return False
+        return True
+
+    def _attempt(self, changes: Changes) -> None:
+        """Open the database if necessary, and commit. After an error, the database is closed."""
         # Reopen a file that was deleted or replaced, or that needs the exclusive mode of a full disk no longer.
         can_admit_readers = self._excludes_readers and not disk_space.is_full(self.path)
         if self._db is not None and (self._inode != _inode(self.path) or can_admit_readers):
@@ -193,16 +224,15 @@ class SqliteStore:
                     self._is_recreated |= self._connect()
                 if not self._is_preallocated:
                     self._preallocate_log()
-                self._commit(self._connection(), Changes(effects))
+                    if not self._replenish():
+                        self._connection().rollback()
+                self._commit(self._connection(), changes)
         except BaseException as error:
             self._wall_minus_boot, self._is_clock_saved = clock  # any adjustment of the timestamps is rolled back too
             self.disconnect()  # rolls back
             if isinstance(error, _CorruptError):
                 raise OSError(f"{error}; the file is now {self._rename_corrupt_file()}") from None
             raise
-        is_new = self._is_recreated
-        self._is_recreated = False
-        return is_new
 
     def close(self) -> None:
         """Close the database file and release the lock."""
@@ -434,6 +464,8 @@ class SqliteStore:
             insert_leases(db, changes.saved_leases(), self._wall_minus_boot)
             return
         db.execute("begin immediate")
+        if changes.is_empty:  # a trial of the disk, which SQLite syncs only if a page is written
+            db.execute(f"pragma application_id = {APPLICATION_ID}")
         self._adjust_for_clock_step(db)
         changes.write(db, BlockKeys(self._pool), self._wall_minus_boot)
         db.execute("commit")

@@ -1,9 +1,9 @@
 """Let a lease store be opened again on a full disk.
 
-An open database needs no more space than its write-ahead log already has. SQLite deletes the log and its index when it
-closes the database, and whatever is filling the disk then takes their space. So while space is low, both files get a
-hard link (a "spare") before each close, and are put back empty afterwards. Freeing reserved space would not help, since
-ext4 gives its last free blocks only to root.
+With its free pages (``free_pages.py``), an open database needs no more space. SQLite deletes the log and its index
+when it closes the database, and whatever is filling the disk then takes their space. So while space is low, both files
+get a hard link (a "spare") before each close, and are put back empty afterwards. Freeing reserved space would not help,
+since ext4 gives its last free blocks only to root.
 """
 
 from __future__ import annotations
@@ -37,6 +37,22 @@ def is_full(store: Path) -> bool:
     """Return whether a store's disk has next to no space left."""
     free_bytes = free_bytes_if_low(store)
     return free_bytes is not None and free_bytes < FULL_BYTES
+
+
+def has_room(store: Path, size: int) -> bool:
+    """Return whether this process can write ``size`` more bytes to a store's disk. Raises OSError."""
+    disk = os.statvfs(store.parent)
+    if disk.f_bavail * disk.f_frsize >= size or not disk.f_blocks:  # some file systems report no size
+        return True
+    if disk.f_bfree * disk.f_frsize < size:
+        return False
+    # Only an attempt shows whether the blocks that are reserved for root are open to this process.
+    try:
+        with open(os.open(store.parent, os.O_TMPFILE | os.O_WRONLY, 0o600), "wb") as trial:
+            os.posix_fallocate(trial.fileno(), 0, size)
+    except OSError:
+        return False
+    return True
 
 
 def close(db: sqlite3.Connection, store: Path) -> None:

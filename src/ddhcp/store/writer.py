@@ -23,8 +23,10 @@ from ..system import libc, syscalls
 from ..system.gil import shorten_switch_interval
 from .changes import pack, unpack
 from .database import Handover, SqliteStore
+from .pace import Pace
 
 RETRY_S = 1.0  # after a failed commit; the node offers nothing until one succeeds
+FULL_TRIAL_GAP_S = 10.0  # between the trial commits that show whether a full disk has space again
 SMALL_BYTES = 512 << 20  # hosts with less RAM count as small
 SMALL_POOL = 16384  # addresses; a thread, too, writes the leases of all of them within a few seconds
 _NAME = "ddhcp-store"  # the process name
@@ -37,14 +39,16 @@ _MAX_ERROR_CHARACTERS = 4096
 class CommitResult(NamedTuple):
     """The outcome of a lease database commit, as reported by the writer.
 
-    ``is_retry``: it held only rows that had failed before. ``error``: None on success. ``is_recreated``: the store was
-    recreated. ``seconds``: its duration.
+    ``is_retry``: it held no new batch. ``error``: None on success. ``is_recreated``: the store was recreated.
+    ``seconds``: its duration. ``is_slow``: see :class:`Pace`. ``is_full``: the store has room only for renewals.
     """
 
     is_retry: bool
     error: str | None
     is_recreated: bool
     seconds: float
+    is_slow: bool = False
+    is_full: bool = False
 
 
 class WriterExited(OSError):
@@ -191,6 +195,8 @@ def _detach(daemon: int, *kept: int) -> None:
 class Writable(Protocol):
     """The part of a lease store that its writer process or thread uses."""
 
+    is_full: bool
+
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write a batch of lease store changes durably; see :meth:`ddhcp.store.database.Store.commit`."""
 
@@ -201,28 +207,38 @@ class Writable(Protocol):
 def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writable]) -> None:
     """Commit lease store changes until the daemon disconnects.
 
-    Failed rows are retried every second or with the next batch.
+    Failed rows are retried every second or with the next batch. A slow or full disk gets trial commits without rows,
+    since a node that has stopped serving may write nothing that would show a recovery.
     """
     if not (handover := _receive(sock)):
         return
     store = take_over(marshal.loads(handover))
     unwritten: list[StoreEffect] = []
+    pace = Pace()
     while True:
-        # With failed rows, wait only ``RETRY_S`` for a new batch, and then retry them alone.
-        is_retry = bool(unwritten) and not select.select([sock], [], [], RETRY_S)[0]
+        gap_s = RETRY_S if unwritten else _trial_gap_s(store, pace)
+        is_retry = gap_s is not None and not select.select([sock], [], [], gap_s)[0]
         if not is_retry:
             message = _receive(sock)
             if not message:
                 break
             (size,) = _SIZE.unpack(message)
             unwritten = _merged(unwritten, unpack(os.pread(memory, size, 0)))
-        error, is_recreated, seconds = _commit(store, unwritten)
+        error, is_recreated, seconds = _commit(store, unwritten, pace) if unwritten or is_retry else (None, False, 0.0)
         if error is None:
             unwritten = []
         with contextlib.suppress(BrokenPipeError):  # the next receive detects the disconnect
-            sock.send(marshal.dumps((is_retry, error, is_recreated, seconds)))
-    _commit(store, unwritten)
+            sock.send(marshal.dumps((is_retry, error, is_recreated, seconds, pace.is_slow, store.is_full)))
+    if unwritten:
+        _commit(store, unwritten, pace)
     store.disconnect()
+
+
+def _trial_gap_s(store: Writable, pace: Pace) -> float | None:
+    """Return after how long without a batch to make a trial commit; None if the disk is well."""
+    if pace.is_slow:
+        return pace.trial_gap_s
+    return FULL_TRIAL_GAP_S if store.is_full else None
 
 
 def _merged(failed: list[StoreEffect], batch: list[StoreEffect]) -> list[StoreEffect]:
@@ -238,13 +254,13 @@ def _receive(sock: socket.socket) -> bytes:
         return b""
 
 
-def _commit(store: Writable, rows: list[StoreEffect]) -> tuple[str | None, bool, float]:
+def _commit(store: Writable, rows: list[StoreEffect], pace: Pace) -> tuple[str | None, bool, float]:
     """Commit the lease store rows; return the error, whether the store was recreated, and the duration in seconds."""
-    if not rows:
-        return None, False, 0.0
     began = time.perf_counter()
     try:
         is_recreated = store.commit(rows)
     except Exception as error:  # any error fails the batch, and the writer must survive it
         return (str(error) or type(error).__name__)[:_MAX_ERROR_CHARACTERS], False, 0.0
-    return None, is_recreated, time.perf_counter() - began
+    seconds = time.perf_counter() - began
+    pace.note(seconds)
+    return None, is_recreated, seconds

@@ -37,6 +37,7 @@ from .sync_encoding import Encoder
 RETRY_DELAYS_S: Final[tuple[float, ...]] = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)
 ATTEMPTS_AT_STOP: Final = 4  # leaves a stopping node the time to choose another replica
 MAX_FIRST_RETRY_S: Final = 2.5  # with slow disks; a failed partner is still detected within 15 s
+SLOW_RETRY_S: Final = 5.0  # on a slow node, whose segments leave late through no fault of the peer
 RETRANSMITTED: Final = 8  # segments per attempt
 FULL_ATTEMPTS: Final = 2  # after these the peer is probably gone, and only one segment is retransmitted
 GATHER_S: Final = 0.05  # in a mesh, a message that no client waits for is delayed this long, to share a packet
@@ -441,6 +442,8 @@ class Channels(Component):
             delay_s = RETRY_DELAYS_S[channel.attempts]
             if not channel.attempts and not context.stopping:
                 delay_s = max(delay_s, min(MAX_FIRST_RETRY_S, 2 * channel.round_trip_s))
+            if context.is_slow and context.can_commit and not context.stopping:
+                delay_s = SLOW_RETRY_S
             return channel.sent_at + delay_s
         # The peer has sent something since the last probe.
         if peer.is_unreachable and peer.heard_at > channel.sent_at and not peer.has_left:

@@ -92,7 +92,7 @@ class Context:
     ``has_carrier``: the link really works. A node with ``has_partner`` counts the link as up even without carrier,
         since a dead partner takes down the carrier of a direct cable.
     ``has_remote_peer``: a routed peer shares no client link with this node.
-    ``can_commit``: writes to the lease store succeed.
+    ``can_commit``: writes to the lease store succeed, and this node has not given way because it ``is_slow``.
     ``served``: the client links advertised in HELLO.
     ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: etcd's list of them is current.
@@ -128,6 +128,7 @@ class Context:
         self.longest_term_s = self.longest_grant_s = self.lease_time_s
         self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
+        self.is_slow = False
         self.started_at = 0.0
         self.previous_claims_until = LONG_AGO
         self.absence = Absence()

@@ -46,6 +46,8 @@ class DaemonState:
     hook_error: str | None = None
     names_error: str | None = None
     dns_faults: tuple[str, ...] = ()
+    slowness: str | None = None  # why answers are late
+    only_renews: bool = False  # despite the ``store_error``
     scarce_disk_bytes: int | None = None  # free on the store's disk, if that is little
     ddns_error: str | None = None
     ddns_backlog: int = 0
@@ -206,7 +208,13 @@ def _store(daemon: DaemonState) -> Iterable[Finding]:
             f"The disk of the lease store has {daemon.scarce_disk_bytes >> 20} MiB left. Free some space, or this "
             "server may soon be unable to store leases.",
         )
-    if daemon.store_error is not None:
+    if daemon.slowness is not None and daemon.store_error in (None, daemon.slowness):
+        name, effect = ("store-failing", "gives way to its partner") if daemon.store_error else ("server-slow", "lags")
+        yield finding(name, f"This server {effect}, because {daemon.slowness}. Repair or relieve the machine.")
+    elif daemon.only_renews:
+        text = "The disk is full, so this server only renews leases, and writes no history. Free some space."
+        yield finding("store-failing", text, impact=Impact.NEW_DEVICES)
+    elif daemon.store_error is not None:
         yield finding(
             "store-failing",
             f"Leases cannot be written to the disk ({daemon.store_error}), so clients get no answers from this server. "

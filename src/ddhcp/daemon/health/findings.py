@@ -401,10 +401,17 @@ STATUS_FINDINGS: Final = (
     FindingType(
         "store-failing",
         "Leases cannot be stored",
-        "Leases cannot be written to disk, so clients get no replies from this server.",
-        "Free or replace the disk.",
+        "Leases cannot be written to disk, or not in time, so clients get no new leases from this server.",
+        "Free or replace the disk, or lower the machine's load.",
         Impact.THIS_SERVER,
         level=FAILING,
+    ),
+    FindingType(
+        "server-slow",
+        "Server too slow",
+        "The disk or the CPU is so slow that clients wait for seconds. A server with a healthy partner gives way.",
+        "Check the disk and the machine's load.",
+        Impact.NONE,
     ),
     FindingType(
         "disk-nearly-full",

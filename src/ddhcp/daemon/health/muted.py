@@ -11,7 +11,10 @@ from typing import Final
 
 from .occurrences import Finding
 
-MUTED: Final = "This server cannot write to its disk, and sends nothing to its partners until the disk is repaired."
+MUTED: Final = (
+    "This server cannot write to its disk in time, and sends nothing to its partners until the machine or the disk is "
+    "repaired."
+)
 
 # The findings that a muted server's own silence can cause.
 UNKNOWN_WHILE_MUTED: Final = frozenset(

@@ -411,6 +411,11 @@ EVENTS: tuple[LogEvent, ...] = (
         "The process that writes the lease store died, so the daemon exits with status 1.",
         "Check for an out-of-memory kill.", because="cause",
     ),
+    _event(
+        "server-slow", _E, "The disk or the CPU is too slow for timely answers. The server gives way to a partner.",
+        "Check the disk and the machine's load.", because="which of the two",
+    ),
+    _event("server-timely", _W, "The server is no longer slow."),
     _event("store-recovered", _W, "The lease store is writable again.", seconds="duration of the outage"),
     _event(
         "store-corrupt", _E, "The lease store was corrupt. The file was renamed and a new one created.",

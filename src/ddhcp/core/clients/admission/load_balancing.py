@@ -184,9 +184,13 @@ class LoadBalancer(Component):
         # ``misses`` belongs to the server that should answer first, and is None if that server is this node.
         if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
             misses = _Misses()
+        delay_s = DEFER_S
+        if self._context.is_slow:  # any other server is quicker, even one that has first waited for this node
+            misses = _Misses()
+            delay_s = 2 * DEFER_S
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
-        self._deferred[key] = _DeferredMessage(exchange, now + DEFER_S, misses)
+        self._deferred[key] = _DeferredMessage(exchange, now + delay_s, misses)
         return True
 
     def _key(self, exchange: Exchange4) -> tuple[str, tuple[int, ...], bytes]:

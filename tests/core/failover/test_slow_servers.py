@@ -1,0 +1,133 @@
+"""Beside a server that is only half broken, devices get what they would get beside a dead one."""
+
+from __future__ import annotations
+
+import math
+
+import pytest
+
+from ddhcp.daemon.runtime.starvation import Starvation
+from support.ailing_swarm import AilingLan, AilingMesh
+
+FAULTS = {
+    "slow disk": lambda machine: setattr(machine, "sync_s", 7),
+    "hung disk": lambda machine: setattr(machine, "sync_s", 9999),
+    "short pauses": lambda machine: machine.starve(1, 0.05, 9999),
+    "long pauses": lambda machine: machine.starve(12, 0.1, 9999),
+    "lossy cable": lambda machine: setattr(machine, "loss", 0.5),
+}
+
+
+def pair():
+    """Return partners with 10 leases, about 50 free addresses and a short timer."""
+    lan = AilingLan(2, peer_down_after_s=30, lead_time_s=20)
+    lan.come(10, then_s=10)
+    return lan
+
+
+def longest_wait_s(devices):
+    return max(device.waited_s for device in devices)
+
+
+def muted(lan):
+    return [number for number, node in enumerate(lan.nodes) if node.inspect.is_muted]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sick", [0, 1])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_newcomers_get_the_free_addresses_of_a_sick_partner(fault, sick):
+    lan = pair()
+    FAULTS[fault](lan.machines[sick])
+    assert longest_wait_s(lan.come(45, gap_s=3, then_s=70)) < 70
+    assert lan.losses() == 0
+
+
+def test_a_slow_server_seems_dead_until_its_disk_recovers():
+    lan = pair()
+    lan.machines[1].sync_s = 7
+    lan.come(2, then_s=10)
+    assert longest_wait_s(lan.come(8, then_s=80)) < 3, "before any retransmission"
+    (seen,) = lan.nodes[0].inspect.redundancy(lan.now).peers
+    assert not seen.is_running, "so the link is not blamed, and peer-down is accepted"
+    lan.machines[1].sync_s = 0.002
+    lan.run_for(40)
+    assert len({device.lease.server_identifier for device in lan.come(8, then_s=2)}) == 2
+
+
+@pytest.mark.slow
+def test_a_starved_server_returns_by_itself():
+    lan = pair()
+    lan.machines[0].starve(3, 0.1, 90)
+    lan.run_for(80)
+    assert muted(lan) == [0]
+    lan.run_for(40)
+    assert len({device.lease.server_identifier for device in lan.come(8, then_s=2)}) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sync_s", [3, 7])
+def test_one_of_two_slow_partners_goes_on(sync_s):
+    lan = AilingLan(2)
+    lan.machines[0].sync_s = lan.machines[1].sync_s = sync_s
+    assert longest_wait_s(lan.come(20, gap_s=3, then_s=30)) < 30
+
+
+@pytest.mark.slow
+def test_a_slow_server_serves_again_when_its_partner_dies():
+    lan = AilingLan(2, lease_time_s=600)
+    lan.come(10, then_s=10)
+    lan.machines[1].sync_s = 7
+    lan.come(4, then_s=60)
+    assert muted(lan) == [1]
+    lan.stopped.add(0)
+    assert longest_wait_s(lan.come(5, then_s=700)) < math.inf
+    assert lan.losses() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("slow", [0, 1])
+def test_a_partner_that_was_down_does_not_lease_the_slow_servers_addresses_again(slow):
+    lan = AilingLan(2, peer_down_after_s=30)
+    lan.come(10, then_s=10)
+    lan.stopped.add(1 - slow)
+    lan.run_for(800)
+    lan.machines[slow].sync_s = 7
+    assert longest_wait_s(lan.come(35, then_s=60)) < math.inf
+    lan.restart(1 - slow)
+    assert longest_wait_s(lan.come(10, gap_s=25, then_s=200)) < math.inf
+    assert muted(lan) == [slow]
+    assert lan.losses() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["slow disk", "long pauses", "lossy cable"])
+def test_a_mesh_serves_newcomers_and_the_roamers_of_a_sick_node(fault):
+    mesh = AilingMesh(4, lease_time_s=120)
+    for device in mesh.come(6, at=1, then_s=10):
+        device.servers = [2]
+    FAULTS[fault](mesh.machines[1])
+    assert longest_wait_s(mesh.come(15, at=0, gap_s=3, then_s=90)) < 4
+    assert mesh.losses() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_slow_server_without_a_partner_serves_its_devices(nodes):
+    mesh = AilingMesh(nodes)
+    mesh.machines[0].sync_s = 7
+    assert longest_wait_s(mesh.come(8, at=0, gap_s=5, then_s=70)) < 70
+
+
+@pytest.mark.parametrize(
+    ("delays_s", "is_busy", "expected"),
+    [([3] * 5, False, [True, False]), ([3] * 5, True, []), ([3600], False, []), ([0.3] * 99, False, [])],
+    ids=["starved", "flooded", "suspended once", "a busy machine"],
+)
+def test_only_repeated_pauses_are_starvation(delays_s, is_busy, expected):
+    now, reports = 0.0, []
+    starvation = Starvation(lambda: now if is_busy else 0.0, reports.append, now)
+    for delay_s in delays_s + [0] * 50:
+        now = starvation.deadline() + delay_s
+        starvation.run(now)
+    assert reports == expected
