@@ -112,6 +112,7 @@ RUN_INSTEAD = {
         "switch_over ddhcp init --from /etc/dnsmasq.conf /root/ddhcp.toml"
     ),
     "ddhcp join 192.168.1.2 ddhcp1.TOKEN": "second $(ddhcp init --json | field join_command)",
+    "ddhcp join --mesh -c br-client -i bat0 ddhcp1.TOKEN": "second $(ddhcp init | grep '^  ddhcp join')",
     "ddhcp init --from /mnt/usb/ddhcp.backup": "lose_both_servers; ddhcp init --from /mnt/usb/ddhcp.backup",
     "tar -C / -xf /mnt/usb/ddhcp.tar": "rm -r /etc/ddhcp/* /var/lib/ddhcp/*; tar -C / -xf /mnt/usb/ddhcp.tar",
     "ddhcpctl retire cellar": "eventually ddhcpctl retire cellar",

@@ -379,7 +379,7 @@ def test_the_survivor_of_a_pair_on_a_direct_cable_prints_how_to_add_a_replacemen
     second.run("ip link set sync0 down; ip link set eth0 down")
     wait_until(lambda: "retired" in first.run("ddhcpctl retire cellar || true").stdout, TIMEOUT_S, "the verdict", 0.5)
     printed = first.run("ddhcp init").stdout
-    assert "Serving 192.168.1.0/24" in printed
+    assert "Set up for 192.168.1.0/24" in printed
     assert "Add -i with that server's interface on the link to sync0." in printed
     with urllib.request.urlopen(f"http://{FIRST}:8067/readyz", timeout=TIMEOUT_S) as answer:
         assert answer.status == 200

@@ -258,6 +258,7 @@ class ConfigState(TypedDict):
 
 class KeyAndConfig(TypedDict):
     key: SwarmKey | None
+    join_flags: Annotated[list[str] | None, "For `ddhcp join` on a new server; null if this one was set up by hand"]
     config: ConfigState
 
 
@@ -636,15 +637,23 @@ class WaitsEnded(TypedDict):
     others: NotRequired[Annotated[list[str], "Running partners, which may have a wait for the same addresses"]]
 
 
+class Gateway(TypedDict):
+    network: str
+    address: str
+    roles: Annotated[list[str], "Those of `routers` and `dns_servers` for which clients get only this address"]
+
+
 class ServerSetup(TypedDict):
     name: str
     addresses: list[str]
     settings: Annotated[dict[str, str], "What partners compare, by key"]
+    gateways: Annotated[list[Gateway], "The subnets for which it can route"]
     alert_urls: Annotated[str, "Encrypted for the holders of the swarm key, or empty"]
 
 
 class PartnerSetup(TypedDict):
     own: Annotated[dict[str, str], "What partners compare, by key"]
+    gateways: Annotated[list[Gateway], "The subnets for which this server can route"]
     servers: Annotated[list[ServerSetup], "The other servers that have answered"]
     missing: Annotated[list[str], "Partners that are neither running nor retired"]
 

@@ -29,6 +29,7 @@ from ..settings.loader import name_of
 from ..settings.setting import Problem
 from .core_config import network_mismatches, network_warnings
 from .links.client_link import client_link
+from .links.gateway import gateway_address
 from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface, host_addresses, interfaces_with_ipv4
 from .shared_config.entries import DENY, RESERVATION, TABLES, table_key
@@ -127,7 +128,10 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
         if not has_addresses_to_lease or not knows_links:
             continue
         if subnet.is_served:
-            yield from _about_options(subnet, reach.told(subnet), site.servers)
+            told = reach.told(subnet)
+            # Whether the other gateways name themselves too is unknown here; ``check`` asks them.
+            names_itself = told.routers == told.dns_servers == [gateway_address(subnet, site.links)]
+            yield from _about_options(subnet, told, {} if names_itself else site.servers)
         if site.servers and subnet.network in configured:
             yield from _about_servers(settings, configured[subnet.network], addresses)
 

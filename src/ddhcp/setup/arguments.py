@@ -10,12 +10,15 @@ import argparse
 import re
 from ipaddress import ip_interface
 
+from ..console.errors import StartError
+from ..ctl import join_token
 from ..daemon.cli import Parser, argument_type
 from ..settings import dhcp, names, schema
 from ..settings.addresses import ADDRESS, RANGE
+from ..settings.joining import MESH_VALUES
 from ..settings.value_types import INTERFACE
 from .chore_arguments import add_chores
-from .first_policy import DEFAULT_LEASE_TIME
+from .first_policy import DEFAULT_LEASE_TIME, MESH_LEASE_TIME
 
 DASHBOARD_PORT = 8067
 
@@ -30,6 +33,7 @@ examples:
   ddhcp init
   ddhcp init --yes -c eth0 --range 192.168.1.100-192.168.1.199
   ddhcp init -c eth0 -c eth0.20
+  ddhcp init --mesh -c br-client -i bat0        the first node of a mesh
   ddhcp init --from /etc/dnsmasq.conf           replace that server
   ddhcp init --from ddhcp.backup                restore a backup
   ddhcp init --domain home.arpa --tls           also later"""
@@ -40,6 +44,7 @@ prints this command."""
 _JOIN_EXAMPLES = """\
 examples:
   ddhcp join 192.168.1.2 TOKEN
+  ddhcp join --mesh -c br-client -i bat0 TOKEN
   keep the token out of the shell's history and the process list:
     ddhcp join 192.168.1.2                      asks for it
     ddhcp join 192.168.1.2 --token-file FILE"""
@@ -66,12 +71,14 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
             ("join", "set up and start a further server", _JOIN, _JOIN_EXAMPLES),
         )
     )  # fmt: skip
-    join.add_argument("server", metavar="SERVER", help="address or host name of a running server")
+    join.add_argument(
+        "server", metavar="SERVER", nargs="?", help="address or host name of a running server; optional with --mesh"
+    )
     join.add_argument("token", metavar="TOKEN", nargs="?", help="the join token (default: read from standard input)")
     join.add_argument("--token-file", metavar="FILE", help="read the join token from FILE")
     join.add_argument(
-        "--timeout", metavar="SECONDS", type=float, default=30.0,
-        help="how long to wait for the shared configuration (default 30)",
+        "--timeout", metavar="SECONDS", type=float,
+        help="how long to wait for the shared configuration (default 30; on batman-adv 90)",
     )  # fmt: skip
     _add_change_over(init)
     for command, default_range in ((init, ".100 to .249 of a /24"), (join, "none; only for a network of its own")):
@@ -84,6 +91,15 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
             help="interface for traffic between servers (default: the same)",
         )  # fmt: skip
         command.add_argument(
+            "--mesh", action="store_true",
+            help="set up a mesh node, which has clients of its own and reaches the other nodes on -i",
+        )  # fmt: skip
+        command.add_argument(
+            "-b", "--block-bits", metavar="BITS", type=argument_type(schema.BLOCK_BITS.kind),
+            help=f"a block has 2^BITS addresses on all servers (default {schema.BLOCK_BITS.default}; with --mesh "
+            f"{MESH_VALUES[schema.BLOCK_BITS.key]})",
+        )  # fmt: skip
+        command.add_argument(
             "--range", metavar="FIRST-LAST", type=argument_type(RANGE), action="append",
             help=f"addresses to lease; repeatable (default: {default_range})",
         )  # fmt: skip
@@ -93,7 +109,10 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
             help=f"{what} for clients; repeatable (default: this machine's)",
         )  # fmt: skip
     init.add_argument(
-        "--lease-time", metavar="TIME", type=_lease_time, help=f"lease time (default {DEFAULT_LEASE_TIME})"
+        "--lease-time",
+        metavar="TIME",
+        type=_lease_time,
+        help=f"lease time (default {DEFAULT_LEASE_TIME}; with --mesh {MESH_LEASE_TIME})",
     )
     init.add_argument(
         "--history",
@@ -136,6 +155,17 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
             default="lan",
             help="use /etc/ddhcp/NAME.toml and the unit ddhcp@NAME (default lan)",
         )
+
+
+def server_and_token(options: argparse.Namespace, *, is_mesh: bool) -> tuple[str | None, str | None]:
+    """Return the two operands of ``join``. A mesh node may leave out either. Raises :class:`StartError`."""
+    if options.server is None and not is_mesh:
+        raise StartError("name a running server, or add --mesh; `ddhcp init` on the first server prints the command")
+    if is_mesh and options.server is not None and options.token is None:
+        is_token = options.server == "-" or join_token.is_in(options.server.encode(errors="replace"))
+        if is_token:
+            return None, options.server
+    return options.server, options.token
 
 
 def _add_change_over(init: argparse.ArgumentParser) -> None:

@@ -32,14 +32,14 @@ from ..ctl.daemon_client import Object
 from ..daemon.alerts.destinations import Destination
 from ..settings import load, schema
 from . import notify, summary
-from .arguments import build_parser
+from .arguments import build_parser, server_and_token
 from .backup import back_up
 from .change_over import ChangeOver
 from .completion import Completion, is_ready
 from .container import run_container
 from .dialogue import Dialogue
 from .first_run import FirstRun
-from .instance import READY_TIMEOUT_S, Instance
+from .instance import Instance
 from .interruptions import interruptible
 from .repeated_run import RepeatedRun
 from .restore import Export, find_backup, find_export, mark_leases_lost, restore_backup
@@ -81,6 +81,8 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _init_or_join(options: argparse.Namespace) -> int:
+    if options.command == "join":
+        options.server, options.token = server_and_token(options, is_mesh=options.mesh)
     dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
     state = RunState(options, dialogue)
     result = _Setup(state).run()
@@ -145,7 +147,7 @@ class _Setup:
             return status
         self._state.partners.copy_local_settings(self._options.server, has_unit=self._state.has_unit)
         # Copying may have restarted the daemon. One that was not ready before has had its time already.
-        return self._instance.wait(is_ready, READY_TIMEOUT_S) if is_ready(status) else status
+        return self._completion.wait_until_ready() if is_ready(status) else status
 
     def _restore_backup(self, backup: Path) -> replies.Status:
         destinations = notify.wanted_destinations(self._options.notify)

@@ -10,8 +10,11 @@ from ..ctl.connection import CtlError
 from ..ctl.daemon_client import Object
 from ..daemon.health.findings import FAILING
 from ..daemon.health.subnet_redundancy import UNREADY
+from ..daemon.links.interfaces import get_interface
+from ..daemon.links.stacking import is_on_batman
 from ..daemon.shared_config import document
 from ..settings import load, schema
+from ..settings.joining import is_mesh_node
 from ..settings.value_types import toml
 from . import first_policy, summary
 from .host import Link, own_addresses, read_link
@@ -50,21 +53,38 @@ class Completion:
         if instance.unfinished.exists():
             if policy := instance.unfinished.read_text():
                 instance.daemon.ask(commands.CONFIG_APPLY, toml=policy, source="ddhcp init")
+                if listen_s := self._listening_s():
+                    self._dialogue.say(f"Listening for other nodes of the mesh, for up to {listen_s} s ...")
             else:
                 self._dialogue.say("Waiting for the shared configuration ...")
-                timeout_s = getattr(self._options, "timeout", READY_TIMEOUT_S)  # ``init`` has no --timeout
-                status = instance.wait(self._has_policy, timeout_s)
+                timeout_s = getattr(self._options, "timeout", None)  # ``init`` has no --timeout
+                status = instance.wait(self._has_policy, self._patience_s() if timeout_s is None else timeout_s)
                 if not self._has_policy(status):
                     self._dialogue.warn(
                         "no server has answered. Check that the first one runs, that the token is its own, and that "
                         "both firewalls let UDP ports 1234 to 1236 pass. If the servers have a direct cable, name its "
-                        "interface with -i. This server keeps trying."
+                        "interface with -i. This server keeps trying. Once it is connected, run this command again."
                     )
                     return status
+                if not is_mesh_node(load(instance.config)):  # each node of a mesh routes for its own clients
+                    self._state.partners.follow_gateways()
             for link in links:
                 self._add_own_network(link)
             instance.unfinished.unlink()
-        return instance.wait(is_ready, READY_TIMEOUT_S)
+        return self.wait_until_ready()
+
+    def wait_until_ready(self) -> replies.Status:
+        """Return the status once the started server is ready or the time is up."""
+        return self._instance.wait(is_ready, self._patience_s())
+
+    def _patience_s(self) -> float:
+        return READY_TIMEOUT_S + self._listening_s()
+
+    def _listening_s(self) -> int:
+        """Return how long a lone daemon listens before it serves, since batman-adv passes no packets at first."""
+        settings = load(self._instance.config)
+        interface = get_interface(settings[schema.SERVER_INTERFACE])
+        return settings[schema.BLOCK_TIMEOUT] if interface is not None and is_on_batman(interface.index) else 0
 
     def _has_policy(self, status: replies.Status) -> bool:
         """Return whether the shared configuration names addresses, even if none in this server's network."""
@@ -105,7 +125,7 @@ class Completion:
         result = summary.collect(instance, settings, link, status, has_unit=self._state.has_unit)
         result["check"] = self._check() if result["serving"] else None
         result["missing"] = self._state.partners.missing()
-        return result
+        return result | summary.verdict(instance.status() or status)  # the check has taken some seconds
 
     def _check(self) -> replies.Check | None:
         """Return the answer to ``ddhcpctl check``. Neither its findings nor its failure undo the set-up."""

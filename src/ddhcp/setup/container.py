@@ -38,7 +38,7 @@ RETRY_S = 5.0  # before a failed set-up ends the container, since Podman restart
 _REFUSAL = f"stopped by the warning above; to join a running ddhcp, set {JOIN}; to go on anyway, add --yes to {FLAGS}"
 _JOINING = {"server", "token"}
 _FIRST_SERVER_ONLY = {"router", "dns", "lease_time", "history", "ipv6", "domain", "old_files", "address"}
-_EMPTY_VOLUME_ONLY = {"old_files", "address"}
+_EMPTY_VOLUME_ONLY = {"old_files", "address", "mesh", "block_bits"}
 _CERTIFICATE = {"tls_cert", "tls_key"}
 # The flags that a repeated ``init`` would ignore, each with the method that applies a change. Those without which the
 # daemon may not start come first.

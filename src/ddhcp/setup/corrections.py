@@ -62,7 +62,7 @@ class Corrections:
                 "rotation, run `ddhcp rotate-key --force TOKEN` in the container. To discard its leases and join "
                 "other servers, delete the volume"
             )
-        if server not in settings[schema.PEERS] and interface_towards(server) is None:
+        if server and server not in settings[schema.PEERS] and interface_towards(server) is None:
             peers = [*settings[schema.PEERS], server]
             local_file.set_values(self._instance, {schema.PEERS.key: peers})
             self._dialogue.say(f"swarm.peers in {settings.file} is now {', '.join(peers)}. Remove any outdated one.")

@@ -20,6 +20,7 @@ from ..settings import dhcp, schema
 from ..settings.addresses import AddressRange
 
 DEFAULT_LEASE_TIME = "1h"
+MESH_LEASE_TIME = "5m"  # visitors come and go, and a dead node's addresses wait for about two lease times
 ROUTERS = option_key(OPT_ROUTER)
 DNS_SERVERS = option_key(OPT_DNS)
 LEASE_TIME = dhcp.GLOBAL_LEASE_TIME.key

@@ -16,6 +16,7 @@ from ..daemon.links.interfaces import get_interface
 from ..daemon.process.open_directories import open_directory_warnings
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import Settings, combine, parse, schema
+from ..settings.joining import MESH_VALUES
 from ..settings.value_types import toml
 from . import first_policy, switches
 from .client_links import choose_links
@@ -66,8 +67,8 @@ class FirstRun:
 
     def prepare_further_server(self, secret: bytes) -> None:
         """Write the files for ``join``. There is no search for other DHCP servers, since the partners would answer."""
-        nearby = interface_towards(self._options.server)
-        self._state.links = choose_links(self._state, nearby)
+        nearby = interface_towards(self._options.server) if self._options.server else None
+        self._state.links = choose_links(self._state, None if self._options.mesh else nearby)
         earlier = find_predecessor(self._instance, self._state.links)
         local = self._with_switches(self._local_settings(earlier, nearby), has_domain=False)
         self._parse_and_warn(local)
@@ -114,7 +115,7 @@ class FirstRun:
         link = self._state.links[0]
         values: dict[str, object] = {
             schema.CLIENT_INTERFACES.key: [link.interface.name],
-            schema.AUTO_INTERFACES.key: True,
+            schema.AUTO_INTERFACES.key: not options.mesh,  # a backbone may have an address in the clients' network
             schema.SERVER_INTERFACE.key: nearby or link.interface.name,
             schema.KEY_FILE.key: str(instance.file("key")),
         }
@@ -122,12 +123,18 @@ class FirstRun:
             values |= switches.dashboard_settings(instance, link)
         except StartError as error:
             self._dialogue.warn(f"there is no dashboard: {error}, and then run `ddhcp init --http`")
+        if options.mesh:
+            values |= MESH_VALUES
         values |= earlier.settings
         values.pop(schema.DAEMONIZE.key, None)  # the unit runs it in the foreground
         if options.client_interface:
             values[schema.CLIENT_INTERFACES.key] = [each.interface.name for each in self._state.links]
         if options.server_interface:
             values[schema.SERVER_INTERFACE.key] = options.server_interface
+        if options.block_bits is not None:
+            values[schema.BLOCK_BITS.key] = options.block_bits
+        if options.mesh:
+            self._require_backbone(str(values[schema.SERVER_INTERFACE.key]))
         if listen := switches.dashboard_address(options):
             values[schema.HTTP_LISTEN.key] = listen
         if self._state.is_join:
@@ -139,6 +146,16 @@ class FirstRun:
             schema.CONTROL_SOCKET.key: str(instance.daemon.path),
         }
 
+    def _require_backbone(self, name: str) -> None:
+        """Raise :class:`StartError` unless a mesh node could reach the others on this server interface."""
+        if any(name == link.interface.name for link in self._state.links):
+            raise StartError(
+                "--mesh needs another interface towards the other nodes, such as -i bat0. Gateways that serve the "
+                "same clients need no --mesh"
+            )
+        if get_interface(name) is None:
+            raise StartError(f"there is no interface {name!r}; name the one towards the other nodes with -i")
+
     def _set_key_and_peers(self, values: dict[str, object], nearby: str | None) -> None:
         """Put into ``values`` how a joining server authenticates and finds the others."""
         instance = self._instance
@@ -149,7 +166,8 @@ class FirstRun:
             values.pop(schema.PEERS.key, None)  # that run may have had a wrong SERVER
         # Servers on one link find each other by IPv6 multicast. Otherwise the joined server must be listed as a peer.
         server_interface = get_interface(self._options.server_interface or nearby or "")
-        if server_interface is None or server_interface.link_local is None:
+        lacks_multicast = server_interface is None or server_interface.link_local is None
+        if self._options.server and (lacks_multicast or self._options.mesh):  # only a routed mesh names a server
             values[schema.PEERS.key] = [self._options.server]
 
     def _validated(self, local: Mapping[str, object]) -> Settings:

@@ -103,7 +103,10 @@ def interface_towards(server: str) -> str | None:
     except (OSError, UnicodeError):
         raise StartError("SERVER is neither an address nor a known host name; write: ddhcp join SERVER TOKEN") from None
     if interface_with_address(address.packed) is not None:
-        raise StartError(f"{server} is this machine; run `ddhcp join` on the further server")
+        raise StartError(
+            f"{server} is this machine; run `ddhcp join` on the further server. For nodes that share an address, "
+            "begin with `ddhcp init --mesh`"
+        )
     return interface_on_link_with(address) if isinstance(address, IPv4Address) else None
 
 

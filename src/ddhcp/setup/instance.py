@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 READY_TIMEOUT_S = 30.0  # a new server takes about five seconds to listen for others and claim addresses
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows
 _POLL_S = 0.2
+_POLL_BACKOFF = 0.05  # of the time waited so far; each status costs a small router much CPU time
 # The suffixes of the files in /etc/ddhcp that the daemon must be able to read.
 _READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key", "notify")
 _PACKAGES = str(Path(__file__).resolve().parents[2])  # the directory that contains the package ddhcp
@@ -118,9 +119,12 @@ class Instance:
 
     def wait(self, condition: Callable[[replies.Status], bool], timeout_s: float) -> replies.Status:
         """Return the daemon's status once it meets the condition, or the time is up. Raises ``CtlError``."""
-        until = time.monotonic() + timeout_s
-        while not condition(status := self.daemon.ask(commands.STATUS)) and time.monotonic() < until:
-            time.sleep(_POLL_S)
+        began_at = time.monotonic()
+        while not condition(status := self.daemon.ask(commands.STATUS)):
+            waited_s = time.monotonic() - began_at
+            if waited_s >= timeout_s:
+                break
+            time.sleep(max(_POLL_S, waited_s * _POLL_BACKOFF))
         return status
 
     def check(self) -> None:

@@ -25,7 +25,7 @@ from ..daemon.process.swarm_keys import signing_secret
 from ..daemon.shared_config import document
 from ..settings import failover, load, names, schema
 from ..swarm import Key
-from . import local_file, notify, switches
+from . import gateways, local_file, notify, switches
 from .dialogue import Dialogue
 from .host import read_link
 from .instance import Instance
@@ -66,7 +66,12 @@ class Partners:
                 daemon.ask(commands.CONFIG_SET, values=values)
                 self._dialogue.say(f"Now shared, and no longer needed in {self._instance.config}: {', '.join(values)}.")
 
-    def copy_local_settings(self, joined: str, *, has_unit: bool) -> None:
+    def follow_gateways(self) -> None:
+        """Give this server's clients a router and DNS server where the other servers name themselves."""
+        with self._warning("this server may name another router than its partners"):
+            gateways.follow_gateways(self._instance, self._instance.daemon.ask(commands.PARTNER_SETUP), self._dialogue)
+
+    def copy_local_settings(self, joined: str | None, *, has_unit: bool) -> None:
         """Copy failover settings, alerts and DNS answers from the other servers, unless this server has its own.
 
         The model is the ``joined`` server, or else the first by name. Switching DNS answers on restarts this server.

@@ -9,16 +9,17 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from ipaddress import IPv4Interface
 from typing import Any
 
 from ..settings import names, schema
 from ..settings.addresses import RANGE, AddressRange
-from ..store.location import leased_span
-from . import first_policy
+from ..store.location import is_only_imported, leased_span
+from . import first_policy, gateways
 from .arguments import addresses, retention
 from .dialogue import Dialogue
 from .first_policy import Served
-from .host import Link, choose_resolvers
+from .host import Link, candidate_interfaces, choose_resolvers, read_link
 from .ipv6_offer import with_ipv6
 from .predecessor import Predecessor
 
@@ -45,7 +46,7 @@ def choose_policy(
             dns_servers = dialogue.ask("DNS servers", ", ".join(map(str, usual)), addresses)
         if not dns_servers:
             dialogue.warn("found no resolver for clients. To name one: ddhcpctl config set dns-servers=ADDRESS")
-        lease_time = lease_time or first_policy.DEFAULT_LEASE_TIME
+        lease_time = lease_time or (first_policy.MESH_LEASE_TIME if options.mesh else first_policy.DEFAULT_LEASE_TIME)
     if not domain and names.DOMAIN.key not in earlier.policy:
         question = "Domain in which to answer DNS for the clients, such as home.arpa"
         domain = dialogue.ask(question, "", lambda text: text and names.DOMAIN.kind.parse(text))
@@ -60,10 +61,21 @@ def choose_policy(
         first_policy.LEASE_TIME: lease_time,
     }
     policy = first_policy.compose(earlier.policy, served, values)
+    has_served = earlier.daemon is not None or (earlier.store is not None and not is_only_imported(earlier.store))
+    if is_new or options.old_files or not has_served:  # an existing installation keeps its values
+        flags = {gateways.ROUTERS: options.router, gateways.DNS_SERVERS: options.dns}
+        kept = [role for role, given in flags.items() if given]
+        policy = gateways.without_own_address(policy, [*_further_links(earlier), *links], kept, dialogue)
     has_ipv6_subnet = any(key.startswith("subnet ") and ":" in key for key in earlier.policy)
     if not has_ipv6_subnet:
         policy = with_ipv6(policy, links[0].interface, dialogue, is_wanted=options.ipv6)
     return policy, bool(domain)
+
+
+def _further_links(earlier: Predecessor) -> list[Link]:
+    """Return this machine's interfaces in the subnets of an imported policy."""
+    subnets = first_policy.ipv4_subnets(earlier.policy)
+    return [read_link(each.name) for each in candidate_interfaces() if IPv4Interface(each.ipv4).network in subnets]
 
 
 def _read_history(answer: str) -> str:

@@ -12,6 +12,7 @@ from ..console.errors import StartError
 from ..control_protocol import commands
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import load, names, schema
+from ..settings.joining import is_mesh_node
 from . import first_policy, summary, switches
 from .client_links import choose_links
 from .first_run import write_token
@@ -31,6 +32,7 @@ PEERS_TIMEOUT_S = 10.0  # for a running peer to send the shared configuration
 _LOCAL_KEYS = {
     "client_interface": schema.CLIENT_INTERFACES.key,
     "server_interface": schema.SERVER_INTERFACE.key,
+    "block_bits": schema.BLOCK_BITS.key,
     "http": schema.HTTP_LISTEN.key,
 }
 _FIRST_RUN_ONLY = (*_LOCAL_KEYS, "range", "router", "dns", "lease_time", "ipv6")
@@ -89,8 +91,12 @@ class RepeatedRun:
         if secret is not None and secret != signing_secret(Path(key_file)):
             raise StartError(
                 "this server belongs to a swarm with another key; to discard its leases and settings, run:\n"
-                f"  ddhcpctl -C {instance.name} drain; rm -r {instance.config} {instance.store.parent}"
+                f"  {self._reset()}"
             )
+
+    def _reset(self) -> str:
+        instance = self._instance
+        return f"ddhcpctl -C {instance.name} drain; rm -r {instance.config} {instance.store.parent}"
 
     def _say_set_up_already(self) -> None:
         self._dialogue.say(f"This server is set up already, in {self._instance.config}.")
@@ -146,6 +152,10 @@ class RepeatedRun:
         given = dict(vars(self._options))
         if switches.dashboard_address(self._options) in (None, load(self._instance.config)[schema.HTTP_LISTEN]):
             del given["http"]  # it names no address, or the one in force
+        if self._options.mesh and not is_mesh_node(load(self._instance.config)):
+            self._dialogue.warn(
+                f"only a first run applies --mesh. To discard this server's leases and settings, run: {self._reset()}"
+            )
         for name in _FIRST_RUN_ONLY:
             if given.get(name):
                 remedy = "Use the dashboard or ddhcpctl config."

@@ -193,7 +193,7 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         _install_and_start(instance, directory, text, dialogue)
     dialogue.warn(
         "the backup lacks later leases, so new devices must wait. Run `ddhcpctl end-wait` only if "
-        "`ddhcpctl leases` lists every device that has a lease."
+        "no device has got a lease since the backup."
     )
     if partners := [safe(peer.name) for peer in stored.peers if peer.partner_address and peer.retired_at is None]:
         dialogue.warn(

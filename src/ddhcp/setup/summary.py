@@ -18,12 +18,13 @@ from ..control_protocol import commands
 from ..ctl import join_token
 from ..ctl.daemon_client import Object
 from ..ctl.formatting import safe
-from ..daemon.health.findings import FAILING
+from ..daemon.health.findings import FAILING, FINDINGS
 from ..daemon.health.occurrences import counted, listed
 from ..daemon.health.subnet_redundancy import REDUNDANT
 from ..daemon.process.start_notes import dashboard_url
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import Settings, names, schema
+from ..settings.joining import is_mesh_node, join_flags
 from ..settings.listen_address import ANY, ListenAddress, parse_listen
 from .host import Link
 from .instance import Instance
@@ -67,6 +68,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         "problems": [finding["text"] for finding in status["problems"] if finding["level"] == FAILING],
         "interface": link.interface.name,
         "server_interface": settings[schema.SERVER_INTERFACE],
+        "mesh": is_mesh_node(settings),
         "network": str(link.network),
         "ranges": own_subnet["ranges"] if own_subnet else [],
         "routers": own_subnet["routers"] if own_subnet else [],
@@ -89,8 +91,16 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
     }
 
 
+def verdict(status: replies.Status) -> Object:
+    """Return the part of the result that repeats the status. A daemon before version 0.8 lacks these fields."""
+    return {"devices": status.get("devices"), "attention": status.get("attention", [])}
+
+
 def _join_command(settings: Settings, link: Link, token: str) -> str:
-    words = ["ddhcp join", str(link.address.ip), token]
+    flags = map(quote, join_flags(settings))
+    # The nodes of a mesh share their client address, and find each other by multicast.
+    operands = [*flags, token] if is_mesh_node(settings) else [str(link.address.ip), token, *flags]
+    words = ["ddhcp join", *operands]
     if settings[names.LISTEN]:
         words.append("--answer-dns")
     if settings[schema.HTTP_CERT_FILE]:
@@ -113,15 +123,35 @@ def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None
     return dashboard_url(settings, address) + (f"#token={unnamed[0]}" if unnamed else "")
 
 
-def _check_lines(check: replies.Check) -> list[str]:
-    """Format the result of ``ddhcpctl check``: the subnets with working failover, and the findings."""
+def _paragraph(words: str) -> list[str]:
+    return ["", textwrap.fill(safe(words), _COLUMNS, break_on_hyphens=False)]
+
+
+def _check_lines(check: replies.Check, attention: list[replies.Attention]) -> list[str]:
+    """Format the result of ``ddhcpctl check``: the subnets with working failover, and the findings.
+
+    As in the status, a cause stands for its consequences. Other servers' findings are only named.
+    """
     proven = [each["network"] for each in check["subnets"] if each["redundancy"]["state"] == REDUNDANT]
     verdict = counted(len(check["findings"]), "finding") if check["findings"] else "no findings"
     lines = [f"Redundant  {listed(proven)}"] if proven else []
     lines.append(f"Check      {verdict}; to repeat it: ddhcpctl check")
+    for entry in attention:
+        lines += _paragraph(f"{entry['level']}: {' '.join(entry['text'].splitlines())}")
+    said = {each["title"] for entry in attention for each in (entry, *entry["consequences"])}
+    said_in_full = "\n".join(entry["text"] for entry in attention)
+    elsewhere: dict[str, list[str]] = {}
     for each in check["findings"]:
-        paragraph = safe(f"{each['level']}: {each['text']}")
-        lines += ["", textwrap.fill(paragraph, _COLUMNS, break_on_hyphens=False)]
+        title = FINDINGS[each["name"]].title if each["name"] in FINDINGS else each["name"]
+        if title in said or each["text"] in said_in_full:
+            continue
+        if server := each.get("server"):
+            elsewhere.setdefault(title, []).append(server)
+        else:
+            lines += _paragraph(f"{each['level']}: {each['text']}")
+    if elsewhere:
+        named = (f"{title} ({listed(sorted(set(servers)))})" for title, servers in elsewhere.items())
+        lines += _paragraph(f"On other servers: {'; '.join(named)}.")
     return lines
 
 
@@ -146,9 +176,9 @@ def for_log(result: Object) -> str:
 def text(result: Object, *, with_join_command: bool) -> str:
     """Format the result for people. Addresses and commands stay on one line each, for copying."""
     ranges = f" ({', '.join(result['ranges'])})" if result["ranges"] else ""
-    peers = f", together with {', '.join(result['peers'])}" if result["peers"] else ""
-    paragraphs = [f"Serving {result['network']}{ranges} on {result['interface']}{peers}."]
-    paragraphs += [f"Also serving {x['network']} on {', '.join(x['interfaces'])}." for x in result["further_subnets"]]
+    peers = f", together with {safe(listed(result['peers']))}" if result["peers"] else ""
+    paragraphs = [f"Set up for {result['network']}{ranges} on {result['interface']}{peers}."]
+    paragraphs += [f"Also for {x['network']} on {', '.join(x['interfaces'])}." for x in result["further_subnets"]]
     if not result["serving"]:
         paragraphs = ["ddhcp runs, but serves no clients yet.", *result["problems"]]
     lines = ["", *(textwrap.fill(each, _COLUMNS, break_on_hyphens=False) for each in paragraphs), ""]
@@ -172,11 +202,13 @@ def text(result: Object, *, with_join_command: bool) -> str:
     else:
         lines.append(f"Service    none; to start at boot, run: ddhcp -d -F {result['config']}")
     if result["check"]:
-        lines += _check_lines(result["check"])
+        lines += _check_lines(result["check"], result["attention"])
     lines += _missing_lines(result["missing"])
     if with_join_command:
         lines += ["", "Run this on each further server. It contains the key, so keep it secret:", ""]
         lines.append(f"  {result['join_command']}")
-        if result["server_interface"] != result["interface"]:
+        if result["server_interface"] != result["interface"] and not result["mesh"]:
             lines += ["", f"Add -i with that server's interface on the link to {result['server_interface']}."]
+    if result["devices"]:
+        lines += _paragraph(result["devices"]["text"])
     return "\n".join(lines)

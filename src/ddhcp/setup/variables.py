@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping
 
 from ..console.errors import StartError
 from ..ctl import join_token
-from .arguments import build_parser
+from .arguments import build_parser, server_and_token
 from .backup_file import VARIABLES
 from .instance import Instance, write_file
 
@@ -126,8 +126,9 @@ def _parse(words: Mapping[str, list[str]]) -> argparse.Namespace:
         parser.parse_args(["join", "SERVER", "TOKEN", *unknown_to_init])  # raises for a flag that neither knows
         return options
     join = parser.parse_args(["join", *unknown_to_init])
+    join.server, join.token = server_and_token(join, is_mesh=options.mesh)
     lacks_token = (join.token or join.token_file) in (None, "-")  # ``join`` would read standard input
-    is_token_first = join_token.is_in(join.server.encode())
+    is_token_first = join.server is not None and join_token.is_in(join.server.encode())
     if lacks_token or is_token_first:
         raise StartError(_MALFORMED_JOIN)
     token = join_token.encode(join_token.read(join.token, join.token_file))

@@ -5,11 +5,15 @@ Importing the daemon takes ten seconds there, so it is done once, and each node 
 
 from __future__ import annotations
 
+import ctypes
+import importlib
 import json
 import os
+import socket
 import subprocess
 import sys
 import time
+import traceback
 from collections.abc import Callable
 from pathlib import Path
 
@@ -18,6 +22,13 @@ from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.daemon import start as _preloaded  # noqa: F401
 from ddhcp.daemon.main import main as daemon
 from ddhcp.testbed import kernel
+
+_NEW_MOUNTS_AND_HOST_NAME = 0x00020000 | 0x04000000  # CLONE_NEWNS, CLONE_NEWUTS
+_OWN_FILES = """
+mount --make-rprivate /
+for path in /etc/ddhcp /var/lib/ddhcp /run/ddhcp; do mkdir -p $path "$0$path"; mount --bind "$0$path" $path; done
+rm -f /etc/resolv.conf
+"""
 
 
 def _namespace(host: str) -> Path:
@@ -60,6 +71,46 @@ def start(host: str, arguments: list[str], log: str) -> int:
     return pid
 
 
+def _exit_status(function: Callable[[], int]) -> int:
+    """Run a function in a fork, and wait for its end."""
+    pid = os.fork()
+    if not pid:
+        status = 1
+        try:
+            status = function()
+        except BaseException:
+            traceback.print_exc()
+        finally:
+            sys.stdout.flush()
+            os._exit(status)
+    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+
+def operate(host: str, directory: str, words: list[str]) -> tuple[int, str]:
+    """Run ``ddhcp`` or ``ddhcpctl`` with the host's own name, and with the system's files below ``directory``."""
+    for module in ("ddhcp.setup.commands", "ddhcp.daemon.http.app", "ddhcp.daemon.health.check"):
+        importlib.import_module(module)
+    program = daemon if words[0] == "ddhcp" else importlib.import_module("ddhcp.ctl.main").main
+    output = Path(directory, "output")
+
+    def forked_daemon(module: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+        status = _exit_status(lambda: daemon([*arguments, "--log-file", f"{directory}/log"]))
+        return subprocess.CompletedProcess(module, status, "", "")
+
+    def on_host() -> int:
+        kernel.join(_namespace(host))
+        assert ctypes.CDLL(None).unshare(_NEW_MOUNTS_AND_HOST_NAME) == 0
+        socket.sethostname(host)
+        subprocess.run(["/bin/sh", "-ec", _OWN_FILES, directory], check=True)
+        with output.open("w") as file, open(os.devnull) as nothing:
+            for number, each in enumerate((nothing, file, file)):
+                os.dup2(each.fileno(), number)
+        vars(sys.modules["ddhcp.setup.instance"])["run_program"] = forked_daemon
+        return int(program(words[1:]))
+
+    return _exit_status(on_host), output.read_text()
+
+
 def stop(pid: int, signal: int) -> None:
     """Signal a daemon, and wait for its end."""
     os.kill(pid, signal)
@@ -76,7 +127,9 @@ def query(path: str, command: str) -> object:
 
 def main() -> None:
     """Serve requests until the input ends."""
-    functions: dict[str, Callable[..., object]] = {x.__name__: x for x in (run, read, sleep, start, stop, query)}
+    functions: dict[str, Callable[..., object]] = {
+        x.__name__: x for x in (run, read, sleep, start, operate, stop, query)
+    }
     for line in sys.stdin:
         name, *arguments = json.loads(line)
         try:

@@ -24,7 +24,9 @@ _ROOT = Path(__file__).resolve().parents[3]
 _GRANTED = ("bound", "renew")
 _CLIENT_SCRIPT = """#!/bin/sh
 case $1 in
-bound | renew) ip address replace "$ip/$mask" dev eth0 ;;
+bound | renew) ip address replace "$ip/$mask" dev eth0
+    [ -z "$router" ] || ip route replace default via "${router%% *}"
+    echo "$router/$dns" >"${0%/*}/options" ;;
 deconfig) ip -4 address flush dev eth0 ;;
 esac
 echo "$1 $ip" >>"${0%/*}/events"
@@ -140,6 +142,14 @@ class Host:
         """Start a daemon without a store."""
         own = ["-C", self.socket, "--store", "memory", "--name", self.name]
         self._daemon = self.machine.call("start", self.name, [*arguments, *own], f"{self.directory}/log")
+
+    def operate(self, command: str) -> str:
+        """Run a ``ddhcp`` or ``ddhcpctl`` command as on an installed machine, and return its output."""
+        self.socket = f"{self.directory}/run/ddhcp/lan/ddhcp.sock"
+        status, output = self.machine.call("operate", self.name, self.directory, command.split())
+        if status:
+            raise TestbedError(f"{command}: exit status {status}: {output}")
+        return str(output)
 
     def stop(self, number: signal.Signals = signal.SIGKILL) -> None:
         """End the daemon, if it runs."""

@@ -39,11 +39,13 @@ def partner_setup(
         return cluster.alert_urls.fetch(alerting if with_alert_urls else [], clock()).map(
             lambda urls: {
                 "own": settings[NO_PEER],
+                "gateways": _gateways(reports[NO_PEER]),
                 "servers": [
                     {
                         "name": node_name(node, peer),
                         "addresses": dated.report.identifiers,
                         "settings": settings[peer],
+                        "gateways": _gateways(dated),
                         "alert_urls": urls.get(peer, b"").decode(errors="replace"),
                     }
                     for peer, dated in reports.items()
@@ -56,6 +58,10 @@ def partner_setup(
     partners = {peer.address for peer in node.inspect.known_peers(clock()) if peer.is_partner}
     peers = sorted(cluster.reachable(clock()), key=lambda peer: peer not in partners)
     return cluster.evidence.collect(peers[:MAX_SERVERS], clock()).chain(fetch_urls)
+
+
+def _gateways(dated: Dated) -> list[replies.Gateway]:
+    return [{"network": each.network, "address": each.address, "roles": each.roles} for each in dated.report.gateways]
 
 
 def _missing(node: Node, cluster: ClusterDispatcher, answered: Reports, now: float) -> list[str]:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import math
 import re
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeVar
 
@@ -23,16 +23,20 @@ from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
 from ...core.state.limits import remember
 from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...settings.addresses import read_ipv4
 from ..links.examination import Examination, Link, Results
+from ..links.gateway import gateway_address, steers_dhcp
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
 from .reports import (
+    NEVER,
     NO_DEVICE_NEWS,
     Absentee,
     Answer,
     Complaint,
     Conflict,
     DeviceNews,
+    Gateway,
     LocalSetting,
     Offered,
     Path,
@@ -369,7 +373,18 @@ class Evidence:
             if peer.is_partner and peer.state != "up" and not peer.is_running
         ]
         identifiers = [*self.addresses(), *filter(None, [reach.duid()])]
-        return Report(identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s, self.settings())
+        return Report(
+            identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s, self.settings(),
+            gateways=list(self._gateways(served.values())),
+        )  # fmt: skip
+
+    def _gateways(self, served: Iterable[SubnetReach]) -> Iterator[Gateway]:
+        links = self._node.client_links()[0]
+        for subnet in served:
+            if address := gateway_address(subnet, links):
+                told = self._node.subnets.reach.told(subnet)
+                given = {"routers": told.routers, "dns_servers": told.dns_servers}
+                yield Gateway(subnet.network, address, [role for role in given if given[role] == [address]])
 
     def _subnet_report(
         self, subnet: SubnetReach, *, served_since: float, waits_end_at: float, pool_waits: dict[str, float], now: float
@@ -380,6 +395,8 @@ class Evidence:
             for relay, arrival in arrivals
             if arrival.at > -math.inf
         ]
+        if paths and any(map(steers_dhcp, subnet.links)):  # a partner need not have heard the same clients
+            paths = [path if path.relay else path._replace(thrice_age=NEVER) for path in paths]
         informed_at = max((arrival.informed_at for arrival in subnet.links.values()), default=-math.inf)
         links = (Link(name, subnet.is_ipv6) for name in subnet.links)
         trials = [self._trial_answers[link] for link in links if link in self._trial_answers]
@@ -397,6 +414,13 @@ class Evidence:
             withheld_ms=_milliseconds(waits_end_at - now),
             pool_waits=[PoolWait(pool, _milliseconds(wait_s)) for pool, wait_s in pool_waits.items()],
         )
+
+    def _partner_addresses(self, now: float) -> tuple[int, ...]:
+        inspect = self._node.inspect
+        partners = [peer.address for peer in inspect.known_peers(now) if peer.is_partner]
+        texts = {text for peer in partners if peer in self.latest for text in self.latest[peer].report.identifiers}
+        texts.update(map(inspect.client_address, partners))  # a new partner has not reported yet
+        return tuple(int(address) for address in map(read_ipv4, texts) if address)
 
     def _run_trial(self, now: float) -> Deferred[Trial]:
         """Ask on each link as a client would, and ask the clients' DNS servers. Concurrent callers share one trial."""
@@ -432,7 +456,9 @@ class Evidence:
 
         # Peers that are no partners mean a mesh, whose nodes may share an address on purpose.
         is_on_lan = reach.has_partners or not self._node.inspect.peers(now)
-        examination = Examination(list(links), list(resolvers), routers, seeks_conflicts=is_on_lan)
+        examination = Examination(
+            list(links), list(resolvers), routers, seeks_conflicts=is_on_lan, partners=self._partner_addresses(now)
+        )
         trial = self._running_trial = self.examine(examination).map(conclude)
         trial.then(end)
         return trial

@@ -116,6 +116,17 @@ class DeviceNews(NamedTuple):
 NO_DEVICE_NEWS: Final = DeviceNews([], [])
 
 
+class Gateway(NamedTuple):
+    """A subnet whose clients the sender can route for, and its address there.
+
+    ``roles``: those of "routers" and "dns_servers" for which the sender gives its clients only that address.
+    """
+
+    network: str
+    address: str
+    roles: list[str]
+
+
 class Report(NamedTuple):
     """A server's report to its peers. ``identifiers``: its machine's IP addresses, and its DUID."""
 
@@ -126,6 +137,7 @@ class Report(NamedTuple):
     lead_time_s: int = 0  # 0 from a version that does not tell
     settings: list[LocalSetting] = []  # noqa: RUF012 - never changed
     device_news: DeviceNews = NO_DEVICE_NEWS
+    gateways: list[Gateway] = []  # noqa: RUF012 - never changed
 
 
 class Offered(NamedTuple):

@@ -8,6 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from ...core import Node
+from ...settings import schema
+from ...settings.joining import join_flags
 from ..cluster.key_rotation import KeyRotation
 from ..shared_config import entries
 from ..shared_config.manager import ConfigManager
@@ -21,13 +23,15 @@ HOST_KEYS: Final = (entries.RESERVATION, IPV6 + entries.RESERVATION)
 
 
 def config_status(node: Node, manager: ConfigManager) -> replies.KeyAndConfig:
-    """Return the status fields on peer authentication (``key``) and the shared configuration (``config``)."""
+    """Return the status fields on peer authentication, on joining, and on the shared configuration."""
     keys = node.config.keys
     latest = manager.shared.latest
+    local = manager.effective.local
     return {
         "key": None
         if keys is None
         else {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
+        "join_flags": join_flags(local) if keys is not None and local[schema.WAIT_FOR_POLICY] else None,
         "config": {
             "enabled": manager.is_enabled,
             "editable": manager.is_enabled and manager.has_key,

@@ -593,6 +593,14 @@ CHECK_FINDINGS: Final = (
         Impact.WRONG_ANSWERS,
     ),
     FindingType(
+        "router-not-redundant",
+        "Router not redundant",
+        "All clients get one DHCP server as their router, although another routes too.",
+        "Remove `routers`, or name a virtual address.",
+        Impact.FAILOVER,
+        page="how-to/mesh.md#servers-on-the-gateways",
+    ),
+    FindingType(
         "no-dns-server",
         "No DNS server",
         "The clients of a subnet get no DNS server.",

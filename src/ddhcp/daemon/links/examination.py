@@ -25,13 +25,14 @@ class Examination(NamedTuple):
     """The links, DNS servers and routers to test.
 
     ``seeks_conflicts``: also look for other hosts that have this machine's addresses. This is off in a mesh, whose
-    nodes may share an address.
+    nodes may share an address. ``partners``: the IPv4 addresses of this server's partners.
     """
 
     links: list[Link]
     resolvers: list[str]
     routers: list[Neighbour]
     seeks_conflicts: bool
+    partners: tuple[int, ...] = ()
 
 
 @dataclass(slots=True)

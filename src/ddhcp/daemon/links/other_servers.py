@@ -68,10 +68,13 @@ def find_dhcp_servers(
     return {name: sorted({IPv4Address(server) for _, server in senders}) for name, senders in senders_by_name.items()}
 
 
-def ask_servers(questions: Questions, interface: Interface, probe: Probe, on_error: Action = ignore) -> list[Sender]:
+def ask_servers(
+    questions: Questions, interface: Interface, probe: Probe, on_error: Action = ignore, also_to: Sequence[bytes] = ()
+) -> list[Sender]:
     """Add the probe's messages to ``questions``. The returned list fills as servers reply. Raises OSError.
 
     A packet socket needs no port 68, which a DHCP client may hold, and sees replies that the firewall drops.
+    ``also_to``: MAC addresses that get a copy of each broadcast.
     """
     probe_by_xid = {int.from_bytes(os.urandom(4)): single for single in probe}
     own_addresses = {address for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))}
@@ -95,10 +98,11 @@ def ask_servers(questions: Questions, interface: Interface, probe: Probe, on_err
             note_sender(senders, (THIS_MACHINE, THIS_MACHINE))
 
     questions.listen(tap, receive, on_error)
-    destination = (interface.name, _ETH_P_IP, 0, 0, c.BROADCAST_MAC)
     for xid, single in probe_by_xid.items():
         payload = _request(interface, c.INFORM if single is Probe.INFORM else c.DISCOVER, xid, single)
-        questions.add(partial(tap.sendto, _packet(interface, payload), destination), on_error)
+        for mac in (c.BROADCAST_MAC, *also_to):
+            destination = (interface.name, _ETH_P_IP, 0, 0, mac)
+            questions.add(partial(tap.sendto, _packet(interface, payload), destination), on_error)
     if Probe.SEARCH in probe:
         _ask_this_machine(questions, interface, senders)
     return senders

@@ -21,6 +21,7 @@ from ...settings.config_warnings import is_unreachable
 from ...system.clock import boot_time
 from .arp_probe import own_address_near, parse_sender, probe_frame
 from .examination import Examination, Link, Neighbour, Results
+from .gateway import steers_dhcp
 from .interfaces import Interface, get_interface
 from .other_servers import Probe, Sender, ask_servers, note_sender
 from .questions import Questions
@@ -28,6 +29,7 @@ from .resolvers import OUTSIDE_NAME, Query, fault
 
 ATTEMPTS: Final = 3
 REPEAT_S: Final = 0.5
+ARP_REPEAT_S: Final = 0.2
 DNS_WAIT_S: Final = 2.0  # a resolver with a cold cache takes longer than a DHCP server
 MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
@@ -44,12 +46,13 @@ _ALL_DHCP6_SERVERS: Final = IPv6Address("ff02::1:2").packed  # RFC 8415 7.1
 
 
 def examine(wanted: Examination) -> Results:
-    """Send the trial requests and collect the replies. Blocks for ``DNS_WAIT_S`` at most."""
+    """Send the trial requests and collect the replies. Blocks for less than three seconds."""
+    macs = _partners_beyond_broadcasts(wanted)
     results = Results({}, {})
     with contextlib.closing(Questions()) as questions:
         for link in wanted.links[:MAX_LINKS]:
             with contextlib.suppress(OSError):  # it has just gone down, which the status reports
-                _ask_link(link, results, questions)
+                _ask_link(link, macs.get(link.name, []), results, questions)
         for address in wanted.resolvers[:MAX_RESOLVERS]:
             _ask_resolver(address, results, questions)
         with contextlib.suppress(OSError):
@@ -63,17 +66,40 @@ def examine(wanted: Examination) -> Results:
 # --- DHCP -----------------------------------------------------------------------------------------
 
 
-def _ask_link(link: Link, results: Results, questions: Questions) -> None:
+def _partners_beyond_broadcasts(wanted: Examination) -> dict[str, list[bytes]]:
+    """Return the partners' MAC addresses on each interface that may not pass this server's DHCP broadcasts."""
+    names = {link.name for link in wanted.links[:MAX_LINKS] if wanted.partners and steers_dhcp(link.name)}
+    macs: dict[str, dict[int, bytes]] = {name: {} for name in names}
+
+    def receive() -> None:
+        frame, (name, *_) = sock.recvfrom(_MAX_FRAME_BYTES)
+        address, mac = parse_sender(frame, b"") or (0, b"")
+        if name in macs and address in wanted.partners:
+            macs[name][address] = mac
+
+    with contextlib.suppress(OSError), contextlib.closing(Questions()) as questions:
+        sock = _packet_socket(_ETH_P_ARP)
+        questions.listen(sock, receive)
+        for interface in filter(None, map(get_interface, names)):
+            for address in set(wanted.partners).difference(_addresses(interface)):
+                if sender := own_address_near(interface, address):
+                    request = probe_frame(interface.mac, address, sender)
+                    questions.add(partial(sock.sendto, request, (interface.name, _ETH_P_ARP)))
+        questions.ask(ATTEMPTS, ARP_REPEAT_S)
+    return {name: list(found.values()) for name, found in macs.items()}
+
+
+def _ask_link(link: Link, also_to: list[bytes], results: Results, questions: Questions) -> None:
     interface = get_interface(link.name)
     if interface is None or not interface.mac:
         return
     if link.is_ipv6 and interface.link_local:
-        results.answers[link] = _ask_servers6(questions, interface)
+        results.answers[link] = _ask_servers6(questions, interface, also_to)
     elif not link.is_ipv6 and interface.ipv4:
-        results.answers[link] = ask_servers(questions, interface, Probe.INFORM | Probe.SEARCH)
+        results.answers[link] = ask_servers(questions, interface, Probe.INFORM | Probe.SEARCH, also_to=also_to)
 
 
-def _ask_servers6(questions: Questions, interface: Interface) -> list[Sender]:
+def _ask_servers6(questions: Questions, interface: Interface, also_to: list[bytes]) -> list[Sender]:
     sock = _packet_socket(0)
     xid = int.from_bytes(os.urandom(3))
     senders: list[Sender] = []
@@ -84,7 +110,9 @@ def _ask_servers6(questions: Questions, interface: Interface) -> list[Sender]:
 
     questions.listen(sock, receive)
     sock.bind((interface.name, _ETH_P_IPV6))
-    questions.add(partial(sock.send, _request6(interface, xid)))
+    request = _request6(interface, xid)
+    for frame in (request, *(mac + request[len(mac) :] for mac in also_to)):
+        questions.add(partial(sock.send, frame))
     return senders
 
 

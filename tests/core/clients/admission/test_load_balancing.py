@@ -129,6 +129,15 @@ def test_no_client_gets_the_address_of_the_other_server() -> None:
     assert segment.send(discover(70, o50=OTHER_SERVER)) == []
 
 
+def test_gateways_that_each_name_themselves_are_no_mismatch() -> None:
+    segment, other = (
+        Segment(pool=POOL, link=e.ClientLink("eth0", own, 26, NODE_MAC), options={c.OPT_ROUTER: own.to_bytes(4, "big")})
+        for own in (SERVER, OTHER_SERVER)
+    )
+    receive_hello(segment, OTHER_SERVER, terms=other.node._context.served[0].terms)
+    assert segment.logged("peer-options-differ") == []
+
+
 def test_an_option_mismatch_with_the_partner_is_logged_once() -> None:
     segment = Segment(pool=POOL, link=LAN)
     (own,) = segment.node._context.served

@@ -117,11 +117,17 @@ class LoadBalancer(Component):
         self._context.served = (*links, *(ServedLink(slot, SLOT_ALONE, bytes(_DIGEST_SIZE)) for slot in self.own_slots))
         return self._context.served != before
 
-    def _digest(self, link: ClientLink) -> bytes:
-        """Hash the lease time and options of a link, without the server identifier."""
+    def _digest(self, link: ClientLink, gateway: Address = NO_ADDRESS) -> bytes:
+        """Hash the lease time and options of a link, without the server identifier.
+
+        ``gateway``: a peer's address, to put where this node names itself as router or DNS server.
+        """
         if link.name not in self._policies.links:
             return bytes(_DIGEST_SIZE)
         options = {code: value for code, value in self._policies.options(link).items() if code != c.OPT_SERVER_ID}
+        for code in (c.OPT_ROUTER, c.OPT_DNS):
+            if gateway and options.get(code) == link.address.to_bytes(4, "big"):
+                options[code] = gateway.to_bytes(4, "big")
         compared = repr((sorted(options.items()), self._context.lease_time_s)).encode()
         return blake2b(compared, digest_size=_DIGEST_SIZE).digest()
 
@@ -161,7 +167,7 @@ class LoadBalancer(Component):
         """Warn, once per change, if a peer gives clients on the same link different options."""
         own_digest = next((own.terms for own in self._context.served if own.address == link.address), b"")
         digests = own_digest, served.terms  # ``terms`` is the result of _digest()
-        if server.compared != digests and own_digest != served.terms:
+        if server.compared != digests and served.terms not in (own_digest, self._digest(link, served.address)):
             self._context.log(logging.WARNING, "peer-options-differ", address=dotted(served.address), link=link.name)
         server.compared = digests
 

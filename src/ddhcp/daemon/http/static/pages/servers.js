@@ -55,15 +55,16 @@ function Peer({ peer, failover, isStoreFailing }) {
     </li>`;
 }
 
-function AddServer({ hasKey }) {
+function AddServer({ hasKey, flags }) {
   const host = LOOPBACK.test(location.hostname) ? "SERVER" : location.hostname.replace(/^\[|\]$/g, "");
+  const words = flags && (flags.includes("--mesh") ? flags : [host, ...flags]); // mesh nodes share their address
   return html`
     <${Panel} id="join" title="Add a server">
-      ${hasKey ? html`
-        <p>Install ddhcp on the new machine, and run there${host === "SERVER" && ", with this server's address"}:</p>
-        <pre class="command">sudo ddhcp join ${host}</pre>
+      ${words ? html`
+        <p>Install ddhcp on the new machine, and run there${words[0] === "SERVER" && ", with this server's address"}:</p>
+        <pre class="command">sudo ddhcp join ${words.join(" ")}</pre>
         <p class="quiet">It asks for the join token, which contains the swarm key. <code>sudo ddhcp init</code> on this server prints the token.</p>` : html`
-        <p>This swarm has no key, so start ddhcp on the new machine with the same settings as here.</p>`}
+        <p>This server was set up by hand. Start ddhcp on the new machine with the same settings${hasKey && " and key file"} as here.</p>`}
     <//>`;
 }
 
@@ -94,5 +95,5 @@ export function Servers({ query }) {
     ${!data && html`<${Loading} error=${error} />`}
     ${hasList && html`<${ServerList} data=${data} />`}
     ${data?.mesh && html`<${AllNodes} query=${query} />`}
-    ${data && html`<${AddServer} hasKey=${Boolean(data.key)} />`}`;
+    ${data && html`<${AddServer} hasKey=${Boolean(data.key)} flags=${data.join_flags} />`}`;
 }

@@ -1,0 +1,30 @@
+"""What ``ddhcp join`` must be told so that a new server fits a running one, judged by that server's own file."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from . import schema
+from .setting import Settings
+
+# What ``--mesh`` writes into a node's file. A node has few clients, and objections to a claim cross several radio hops.
+MESH_VALUES: Final = {schema.BLOCK_BITS.key: 2, schema.TENTATIVE_TIMEOUT.key: 15}
+
+
+def is_mesh_node(local: Settings) -> bool:
+    """Return whether a file is like that of ``--mesh``, although its operator may have tuned the values."""
+    has_backbone = local[schema.SERVER_INTERFACE] not in local[schema.CLIENT_INTERFACES]
+    return has_backbone and all(key in local.given for key in MESH_VALUES)
+
+
+def join_flags(local: Settings) -> list[str]:
+    """Return the flags that describe the layout. Unlike partners, the nodes of a mesh name their interfaces alike."""
+    flags = []
+    usual_bits = schema.BLOCK_BITS.default
+    if is_mesh_node(local):
+        clients = [word for name in local[schema.CLIENT_INTERFACES] for word in ("-c", name)]
+        flags += ["--mesh", *clients, "-i", local[schema.SERVER_INTERFACE]]
+        usual_bits = MESH_VALUES[schema.BLOCK_BITS.key]
+    if local[schema.BLOCK_BITS] != usual_bits:
+        flags += ["-b", str(local[schema.BLOCK_BITS])]
+    return flags

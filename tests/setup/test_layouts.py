@@ -1,0 +1,104 @@
+"""What the set-up shares and prints for gateways and for mesh nodes."""
+
+from __future__ import annotations
+
+import tomllib
+from ipaddress import IPv4Interface
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from ddhcp.console.errors import StartError
+from ddhcp.control_protocol import commands
+from ddhcp.ctl import join_token
+from ddhcp.settings import Settings, combine, parse
+from ddhcp.settings.joining import join_flags
+from ddhcp.setup import gateways
+from ddhcp.setup.arguments import build_parser, server_and_token
+from ddhcp.setup.dialogue import Dialogue
+from ddhcp.setup.first_policy import entries_of
+from ddhcp.setup.host import Link
+from ddhcp.setup.instance import Instance
+from ddhcp.setup.variables import Variables
+
+OWN = IPv4Interface("10.0.0.2/24")
+GATEWAY = Link(SimpleNamespace(name="bat0"), OWN, (OWN.ip,), (OWN.ip,))
+SUBNET, RELAYED = (f'[[subnet]]\nnetwork = "10.0.{number}.0/24"\n' for number in (0, 1))
+ROUTER, DNS = 'options.routers = "10.0.0.2"\n', 'options.dns-servers = ["10.0.0.2"]\n'
+QUIET = Dialogue(is_interactive=False)
+TOKEN = join_token.encode(b"the-key-of-this-test-only")
+MESH = 'client-interfaces = ["lan", "guests"]\nserver-interface = "bat0"\nclaiming.tentative-timeout = 3\n'
+
+
+def shared(policy, link=GATEWAY, kept=()):
+    return entries_of(gateways.without_own_address(policy, [link], kept, QUIET))
+
+
+@pytest.mark.parametrize(
+    "policy", [ROUTER + DNS + SUBNET, SUBNET + ROUTER + DNS, f'{DNS}{SUBNET}routers = ["10.0.0.2"]']
+)
+def test_a_gateway_does_not_share_its_own_address(policy):
+    assert shared(policy) == entries_of(SUBNET)
+
+
+@pytest.mark.parametrize(
+    "policy",
+    [
+        f'options.routers = "10.0.0.1"\n{DNS}{SUBNET}',
+        f'options.routers = ["10.0.0.2", "10.0.0.3"]\n{SUBNET}',
+        f'options.routers = ""\n{SUBNET}{ROUTER}',
+    ],
+)
+def test_values_that_no_default_would_replace_are_shared(policy):
+    assert shared(policy) == entries_of(policy)
+
+
+def test_flags_relayed_clients_and_a_missing_service_keep_the_address():
+    policy = ROUTER + DNS + SUBNET
+    assert shared(policy, kept=[gateways.ROUTERS]) == entries_of(policy)
+    assert shared(policy, kept=[gateways.DNS_SERVERS]) == entries_of(DNS + SUBNET)
+    assert shared(policy + RELAYED) == entries_of(DNS + SUBNET + RELAYED)
+    assert shared(policy, Link(GATEWAY.interface, OWN, (OWN.ip,), ())) == entries_of(DNS + SUBNET)
+    assert shared(policy, Link(GATEWAY.interface, OWN, (), (OWN.ip,))) == entries_of(policy)
+
+
+def test_a_joiner_that_does_not_route_names_several_gateways_in_its_own_file(tmp_path):
+    network, addresses = str(OWN.network), ["10.0.0.2", "10.0.0.3"]
+    instance = Mock(config=tmp_path / "lan.toml")
+    instance.config.touch(0o600)
+    subnets = [{"network": network, "routers": [], "dns_servers": []}]
+    instance.daemon.ask.side_effect = [{"toml": SUBNET}, {"subnets": subnets}, {}]
+    servers = [{"gateways": [{"network": network, "address": each, "roles": ["routers"]}]} for each in addresses]
+    gateways.follow_gateways(instance, {"gateways": [], "servers": servers}, QUIET)
+    assert tomllib.loads(instance.config.read_text()) == {"options": {"routers": addresses}}
+    instance.daemon.ask.assert_called_with(commands.RELOAD)
+
+
+@pytest.mark.parametrize(
+    ("file", "flags"),
+    [
+        (f"{MESH}block-bits = 2", "--mesh -c lan -c guests -i bat0"),
+        (f"{MESH}block-bits = 5", "--mesh -c lan -c guests -i bat0 -b 5"),
+        (MESH, ""),  # partners with a direct cable
+        ("block-bits = 3", "-b 3"),
+    ],
+)
+def test_the_join_command_repeats_the_layout(file, flags):
+    assert join_flags(combine(parse(file.encode(), "lan.toml"), Settings())) == flags.split()
+
+
+@pytest.mark.parametrize("operands", [(None, None), (None, TOKEN), (None, "-"), ("roof", None), ("roof", TOKEN)])
+def test_a_mesh_node_may_leave_out_server_and_token(operands):
+    options = build_parser().parse_args(["join", "--mesh", "-i", "bat0", *filter(None, operands), "--tls"])
+    assert server_and_token(options, is_mesh=True) == operands
+
+
+def test_a_partner_needs_a_server():
+    with pytest.raises(StartError, match="name a running server"):
+        server_and_token(build_parser().parse_args(["join"]), is_mesh=False)
+
+
+def test_a_container_takes_the_join_command_of_a_mesh():
+    options = Variables({"DDHCP_JOIN": f"ddhcp join --mesh -c lan -i bat0 {TOKEN}"}, Instance("lan")).options
+    assert (options.command, options.mesh, options.server, options.token) == ("join", True, None, TOKEN)

@@ -1,0 +1,22 @@
+"""The commands and the file of docs/how-to/mesh.md, for tests that follow the guide."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+_GUIDE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "mesh.md"
+
+
+def command(start: str) -> str:
+    """Return the guide's first command that begins with ``start``."""
+    return next(line for line in _GUIDE.read_text().splitlines() if line.startswith(start))
+
+
+def firmware_file() -> str:
+    return str(re.findall(r'```toml title="/etc/ddhcp/mesh.toml"\n(.*?)```', _GUIDE.read_text(), re.DOTALL)[0])
+
+
+def join_command(printed: str) -> str:
+    """Return the command in the output of ``ddhcp init``."""
+    return str(re.findall(r"^  (ddhcp join .*)$", printed, re.MULTILINE)[0])
