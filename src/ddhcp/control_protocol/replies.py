@@ -141,7 +141,7 @@ class PeerCounts(TypedDict):
 class Mesh(TypedDict):
     nodes: Annotated[Count, "The nodes that ran in the last week and are not retired, this one included"]
     heard: Count
-    missing: Annotated[list[str], "The names of up to eight missing nodes"]
+    missing: Annotated[list[str], "The names of the four nodes that went missing last"]
     text: Annotated[str, "The same for people"]
 
 

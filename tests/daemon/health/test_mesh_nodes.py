@@ -207,6 +207,20 @@ def test_the_table_finds_a_dead_node_at_once_but_retiring_waits_until_all_miss_i
     assert {text for text, _ in mesh.views()} == {"4 of 4 nodes heard."}
 
 
+def test_a_check_reports_a_dead_node_once_and_not_for_each_replica():
+    mesh = Mesh()
+    lease(mesh.swarm, MILL, 1)
+    mesh.swarm.run_for(5)
+    mesh.kill_mill()
+    mesh.swarm.run_for(300)
+    assert any("peer-missing" in problem_names(host) for host in mesh.hosts[:MILL])
+    other = next(host for host in mesh.hosts if "peer-missing" not in problem_names(host))
+    command(mesh, other, "leases", everywhere=True)
+    pass_time(mesh, 5)
+    findings = command(mesh, other, "check")["findings"]
+    assert [x["name"] for x in findings if "No contact" in x["text"]] == ["nodes-missing"]
+
+
 def test_a_stopped_node_is_missing_until_it_returns_even_without_its_store():
     mesh = Mesh()
     mesh.swarm.feed(MILL, e.Stop())

@@ -17,7 +17,7 @@ from ddhcp.core import events as e
 from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.alerts import service as alert_service
-from ddhcp.daemon.health import islands
+from ddhcp.daemon.cluster import mesh_nodes
 from ddhcp.daemon.health.findings import FINDINGS
 from ddhcp.daemon.http import queries
 from ddhcp.daemon.runtime.deferred import settled
@@ -368,7 +368,7 @@ def test_a_reservations_only_subnet_is_named_and_does_not_look_full(site):
 
 
 @pytest.mark.slow
-def test_only_the_smaller_side_of_a_split_mesh_warns_and_not_for_ever(monkeypatch):
+def test_only_the_smaller_side_of_a_mesh_warns_of_a_split_and_not_for_ever(monkeypatch):
     mesh = VirtualSwarm(5, CONFIG)
     mesh.run_for(60)
     mesh.cut = lambda sender, receiver: (sender < 2) != (receiver < 2)
@@ -377,8 +377,8 @@ def test_only_the_smaller_side_of_a_split_mesh_warns_and_not_for_ever(monkeypatc
     assert (status["health"], status["devices"]["level"]) == ("warning", "ok")
     (entry,) = status["attention"]
     assert entry["text"].startswith("3 of 4 other nodes are out of reach")
-    assert Host(mesh, 4).status()["health"] == "ok"
-    monkeypatch.setattr(islands, "COUNTED_FOR_S", 3000)
+    assert [each["name"] for each in Host(mesh, 4).status()["problems"]] == ["nodes-missing"]
+    monkeypatch.setattr(mesh_nodes, "ABSENT_KEPT_S", 3000)
     assert Host(mesh, 0).status()["health"] == "ok"
 
 

@@ -153,11 +153,13 @@ class Check:
     def _findings_of_peers(self, trials: Trials, own: list[Finding]) -> Iterator[Finding]:
         """Yield what the peers' own status reports, unless the same text has been reported already."""
         said = {each.text for each in own}
+        misses_nodes = any(each.name == "nodes-missing" for each in own)  # which each replica would report again
+        skipped = (*_JUDGED_HERE, "peer-missing", "leases-unreplicated") if misses_nodes else _JUDGED_HERE
         for peer, trial in trials.items():
             if peer == NO_PEER:
                 continue
             for each in trial.problems:
-                if each.text not in said and each.name not in _JUDGED_HERE:
+                if each.text not in said and each.name not in skipped:
                     said.add(each.text)
                     # Without remedies, which would have to run on the peer.
                     yield Finding(
