@@ -111,7 +111,7 @@ class Machine:
             self.pace.note(seconds)
         if self.pace.is_slow:
             self.after(self.pace.trial_gap_s, self._try_disk, self._commits)
-        self._report(True)
+        self._report(self.number not in self.swarm.full_disks)
         self._flush()
 
     def _try_disk(self, commits):
@@ -196,6 +196,8 @@ class Device:
 
 class AilingMesh(VirtualSwarm):
     """Nodes with a client network each. A device that gets the address of another fails the test."""
+
+    full_disks = ()  # the nodes whose stores have room only for renewals
 
     def __init__(self, nodes, config=SMALL_POOL, *, seed=0, **settings):
         self.machines, self.devices = {}, {}

@@ -119,6 +119,20 @@ def test_a_slow_server_without_a_partner_serves_its_devices(nodes):
     assert longest_wait_s(mesh.come(8, at=0, gap_s=5, then_s=70)) < 70
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("full_disks", [(0,), (0, 1)])
+@pytest.mark.parametrize("kind", [AilingLan, AilingMesh])
+def test_known_devices_outlast_full_disks_and_a_restart(kind, full_disks):
+    swarm = kind(2, lease_time_s=300, renewal_slack_s=0)
+    swarm.come(6, at=0 if kind is AilingMesh else None, then_s=10)
+    swarm.full_disks = full_disks
+    swarm.run_for(900)
+    swarm.restart(0)
+    swarm.run_for(1500)
+    assert all(device.lease for device in swarm.devices.values())
+    assert swarm.losses() == 0
+
+
 @pytest.mark.parametrize(
     ("delays_s", "is_busy", "expected"),
     [([3] * 5, False, [True, False]), ([3] * 5, True, []), ([3600], False, []), ([0.3] * 99, False, [])],
