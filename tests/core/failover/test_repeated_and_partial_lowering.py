@@ -49,8 +49,9 @@ def test_the_first_of_two_lowered_lease_times_still_counts_when_its_leases_are_l
     assert len(lan.arrive(LAN_SIZE)) == LAN_SIZE
 
 
-def test_a_device_that_misses_the_ack_after_a_second_lowering_keeps_the_lease_of_the_first():
-    mesh = lived_in(lease_s=LONG_S)
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_device_that_misses_the_ack_after_a_second_lowering_keeps_the_lease_of_the_first(nodes):
+    mesh = lived_in(nodes, lease_s=LONG_S)
     reload(mesh, lease_time_s=LONG_S // 2)
     mesh.run_for(LONG_S / 2)
     assert renew(mesh, 15) == {LONG_S // 2}
