@@ -45,6 +45,7 @@ NOT_RUN = {
     "make fuzz": f"{TOO_SLOW}tests/fuzz",
     "make mutation": "takes too long: it runs tests once for each mutant",
     "./network-test lifecycle": "it takes two minutes; the mesh tutorial's test runs a shorter measurement",
+    "./network-test play": "it runs until Ctrl-C; tests/testbed/test_play.py types its commands",
     "python -m bench.failover": f"{TOO_SLOW}tests/bench/test_failover_bench.py",
     "python -m bench.outages": f"{TOO_SLOW}tests/netns/test_outages.py",
     "python -m bench.sites": f"{TOO_SLOW}tests/bench/test_sites_bench.py",
