@@ -1,0 +1,21 @@
+"""What ``ddhcp init`` and ``ddhcp join`` print on a server that has findings."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from ddhcp.daemon.health.entries import entries
+from ddhcp.daemon.health.occurrences import finding
+from ddhcp.setup import summary
+
+
+def test_a_cause_stands_for_its_consequences_and_the_verdict_comes_last():
+    own = [finding("server-link-down", "The link is down."), finding("leases-unreplicated", "Copies are missing.")]
+    of_check = [each.as_json() for each in (*own, finding("no-router", "There is no router."))]
+    of_peer = finding("directory-writable", "On attic: a long explanation.").as_json() | {"server": "attic"}
+    result = defaultdict(list, serving=True, check={"subnets": [], "findings": [*of_check, of_peer]})
+    result |= summary.verdict({"devices": {"text": "New devices must wait."}, "attention": entries(own)})
+    printed = summary.text(result, with_join_command=False)
+    assert printed.count("The link is down.") == printed.count("There is no router.") == 1
+    assert "Copies" not in printed
+    assert printed.endswith("On other servers: Directory open to others (attic).\n\nNew devices must wait.")
