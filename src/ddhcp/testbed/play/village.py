@@ -50,7 +50,7 @@ class Village:
             main.add_bridge(layout.ISLAND_BRIDGE, layout.ISLAND_BRIDGE_MAC)
             main.set_up(main.links()[layout.ISLAND_BRIDGE].index)
         self._token = secrets.token_hex(16)
-        self._token_file = self._write_secret("token", self._token)
+        self._token_file = self._write_secret("token", f"player {self._token}")  # named, so forms ask for no name
         self._key_file = self._write_secret("key", secrets.token_hex(32))
         self._ports = [Forwarder(self._http_socket(realm), each).port for realm, each in enumerate(listeners)]
         self._nodes: dict[int, Node] = {}
