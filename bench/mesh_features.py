@@ -42,7 +42,7 @@ subnet = [{{ network = "{PREFIX6}" }}]
 FEATURES = f"""
 names = {{ domain = "mesh.example", listen = "{ADDRESS.ip}:1053" }}
 http.listen = "127.0.0.1:8067"
-alerts.new-devices = true
+alerts.delay = 3600  # the test network lacks a router, which is not worth a message
 """
 
 
@@ -123,6 +123,7 @@ def measure(nodes: int, has_features: bool, seconds: float, directory: Path) -> 
     if has_features:
         flags += ["--hosts-file", str(directory / f"{NODE}.hosts")]
     with Swarm(nodes, directory, flags, dual_stack_realms) as swarm:
+        swarm.start_in_turn()
         swarm.start_all(DEFAULT_SPARE_LEASES)
         tap = MeshTap(nodes)
         with closing(Devices(nodes)) as devices:

@@ -71,6 +71,16 @@ class Swarm:
         """Start one more daemon."""
         self._nodes.append(self._start(len(self._nodes)))
 
+    def start_in_turn(self) -> None:
+        """Start each daemon once the one before has its peers, so that a small machine keeps up with the challenges."""
+        for _ in self._realms:
+            self.start_next()
+            wait_until(self._has_newest_joined, READY_S, "the peers of a new node", poll_s=0.2)
+
+    def _has_newest_joined(self) -> bool:
+        realm = len(self._nodes) - 1
+        return self._nodes[realm].poll() is not None or self._statistics(realm).get("ddhcp.peers", -1) >= realm
+
     def stop(self, realm: int) -> None:
         """Stop a daemon cleanly."""
         node = self._nodes[realm]
@@ -112,8 +122,8 @@ class Swarm:
         ]
 
     def start_all(self, spares: int) -> None:
-        """Start the daemons, and wait until each has all peers and its spares. Raises RuntimeError or TimeoutError."""
-        for _ in self._realms:
+        """Start the remaining daemons, and wait for all peers and spares. Raises RuntimeError or TimeoutError."""
+        for _ in self._realms[len(self._nodes) :]:
             self.start_next()
         wait_until(
             lambda: all(self._is_ready(realm, spares) for realm in self._realms),

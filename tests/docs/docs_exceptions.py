@@ -51,6 +51,7 @@ NOT_RUN = {
     "python -m bench.sites": f"{TOO_SLOW}tests/bench/test_sites_bench.py",
     "python -m bench.wakeups": "it watches an idle pair for 21 minutes",
     "python -m bench.large_mesh": "it plays 15 minutes in real time; tests/sim run its scenario",
+    "python -m bench.mesh_features": "it counts for 50 minutes; tests/daemon/names count in virtual time",
     "python -m bench.life_cycle --seconds 960": "it counts for a quarter of an hour; tests/emulated build its meshes",
     "python -m bench.core_load": "tests/bench/test_core_load.py",
     "python -m bench.subnets": "tests/bench/test_subnets_bench.py",
