@@ -6,6 +6,7 @@ from itertools import count
 
 import pytest
 
+from ddhcp.console.durations import at_most
 from ddhcp.core import events as e
 from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Subnet, Subnet6
 from ddhcp.core.pool import Pool
@@ -237,5 +238,5 @@ def test_unanswered_clients_are_reported_with_a_wait_of_their_own_subnet():
     waits = [wait for wait in mesh.nodes[1].inspect.redundancy(mesh.now).waits if wait.reason != "renewals"]
     first_s = min(wait.ends_s for wait in waits if str(RELAYED) in wait.subnets)
     assert waits[-1].ends_s < first_s
-    assert "as leases unknown to it may be running" in problems(mesh, 1)["clients-unanswered"]["text"]
+    assert f"for another {at_most(first_s)}," in str(problems(mesh, 1)["clients-unanswered"])
     assert mesh.nodes[1].subnets.supply.waits(mesh.now)[str(RELAYED)] == {str(RELAYED): pytest.approx(first_s)}

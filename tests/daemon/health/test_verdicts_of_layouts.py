@@ -5,6 +5,7 @@ from __future__ import annotations
 import heapq
 import os
 import random
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -188,3 +189,14 @@ def test_a_server_that_cannot_commit_promises_no_new_device_an_address():
     lan.feed(0, e.StoreHealth(False))
     assert verdict(lan)["new"] == "none"
     assert not lan.arrive(1)
+
+
+def test_a_renumbered_server_lists_only_the_new_network():
+    lan = VirtualLan(1, learning_phase=False)
+    lan.feed(0, e.ClientLinkUp(replace(lan.client_link(0), address=0x0A000702)))
+    lan.reconfigure(policy=Policy(subnets=(Subnet(Network(0x0A000700, 24)),)))
+    lan.run_for(30)
+    server = Host(lan, 0)
+    assert [each["network"] for each in server.ask("subnets")["subnets"]] == ["10.0.7.0/24"]
+    status = server.status()
+    assert (status["addresses"]["subnets"], status["subnet_redundancy"]["none"]) == (1, 0)

@@ -95,7 +95,9 @@ class ReachInspection(Component):
 
     def is_abandoned(self, scope: ScopeNumber) -> bool:
         """Return whether an IPv4 subnet only remains in the pool, as nobody configures or serves it any more."""
-        is_configured = scope <= len(self._context.config.policy.subnets)
+        count = len(self._context.config.policy.subnets)
+        # The home prefix, scope 0, outlasts a renumbering. It has been replaced once configured subnets are served.
+        is_configured = scope <= count if scope else not (count and self._context.served)
         address = self._leases.plan.address_in(scope)
         return not is_configured and address not in self._context.served_addresses and not self.serving(address)
 

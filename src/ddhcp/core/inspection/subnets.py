@@ -111,7 +111,7 @@ class SubnetInspection(Component):
         return any(map(plan.size_of, plan.scopes_of(subnet)))
 
     def usage(self, now: float) -> list[SubnetUsage]:
-        """Count the total, used and free addresses of each subnet."""
+        """Count the total, used and free addresses of each subnet. A removed one is left out once it is unused."""
         plan = self._leases.plan
         served = self._policies.subnets.served()
         usages = []
@@ -121,16 +121,15 @@ class SubnetInspection(Component):
             used = sum(scope_used for _, scope_used, _ in counts)
             free = sum(scope_free for _, _, scope_free in counts)
             usages.append(SubnetUsage(number, plan.network_of(number), size, used, free, number in served))
-        return usages
+        return [usage for usage in usages if usage.used or not self.reach.is_abandoned(usage.scope)]
 
     def views(self, now: float) -> list[SubnetView]:
-        """Describe each subnet, in the order of their addresses. A removed one is left out once it is unused."""
+        """Describe each subnet, in the order of their addresses."""
         reserved: Counter[int] = Counter()
         for first, last, network in self._leases.plan.network_spans():
             reserved[network] += self._context.config.policy.hosts.count(first, last)
         ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
-        listed = [usage for usage in ordered if usage.used or not self.reach.is_abandoned(usage.scope)]
-        return [self._view(usage, reserved[usage.scope]) for usage in listed]
+        return [self._view(usage, reserved[usage.scope]) for usage in ordered]
 
     def view_at(self, address: Address, now: float) -> SubnetView | None:
         """Describe the subnet of an address, without counting its reservations."""

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ...console.durations import at_most, duration
+from ...console.durations import at_most, duration, is_endless
 from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.authority.waits import REASONS
 from ...core.inspection.redundancy import RECOVERING
-from ...core.inspection.room import Room
 from ...core.inspection.service import NO_ADDRESS_REASONS, SHORTAGE_OVER, ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
@@ -53,18 +52,17 @@ def service_findings(node: Node, redundancy: RedundancyView, now: float, *, ipv6
     """Yield the findings about one address family's clients that go unserved or share an address."""
     view = node.service.view(now, ipv6=ipv6)
     if view.unanswered is not None:
-        yield _unanswered(node, view.unanswered, room_of(node, now, ipv6=ipv6), redundancy, ipv6=ipv6)
+        yield _unanswered(node, view.unanswered, redundancy, now, ipv6=ipv6)
     if view.refused is not None:
         yield _refused(node, view.refused, ipv6=ipv6)
     if view.contested:
         yield _contested(node, view.contested)
 
 
-def _unanswered(
-    node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView, *, ipv6: bool
-) -> Finding:
-    """Say why clients get no reply, and what helps. ``rooms``: the groups of pools that serve the same clients."""
+def _unanswered(node: Node, found: Unserved, redundancy: RedundancyView, now: float, *, ipv6: bool) -> Finding:
+    """Say why clients get no reply, and what helps."""
     what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
+    rooms = room_of(node, now, ipv6=ipv6)
     rooms = [each for each in rooms if not found.scopes.isdisjoint(each.scopes)] or rooms
     subnets: list[str] = []
     remedies: list[Remedy] = []
@@ -94,7 +92,9 @@ def _unanswered(
         cause = f"no address is free in {listed(subnets)}. {shortage_remedy(node, full, redundancy)}"
         is_failing = False  # the finding "pool-full" sets the level, by whether all subnets are full
     else:
-        cause, remedies = _why_free_ones_are_unusable(sum(x.free for x in rooms), wait_subnets(node, rooms), redundancy)
+        waits = node.subnets.supply.waits(now)
+        left_s = min((x for subnet in wait_subnets(node, rooms) for x in waits.get(subnet, {}).values()), default=0.0)
+        cause, remedies = _why_free_ones_are_unusable(sum(x.free for x in rooms), left_s, redundancy)
     return finding(
         "clients-unanswered",
         f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
@@ -107,8 +107,8 @@ def _unanswered(
     )
 
 
-def _why_free_ones_are_unusable(free: int, subnets: set[str], redundancy: RedundancyView) -> tuple[str, list[Remedy]]:
-    """Say why new clients get no address although ``free`` are unused, and what helps.
+def _why_free_ones_are_unusable(free: int, left_s: float, redundancy: RedundancyView) -> tuple[str, list[Remedy]]:
+    """Say why new clients get no address for ``left_s`` although ``free`` are unused, and what helps.
 
     The causes are tried in turn: an unreachable peer, a peer that has lost its store, a wait on this server, and a wait
     on a partner. A server that is back from an absence and waits for its partners (``unconfirmed_s``) reports that wait
@@ -128,9 +128,9 @@ def _why_free_ones_are_unusable(free: int, subnets: set[str], redundancy: Redund
     for peer in redundancy.peers:
         if peer.phase == RECOVERING and peer.ends_s and not is_recovering_here:
             return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
-    if waits := [wait for wait in redundancy.waits if not wait.subnets or subnets.intersection(wait.subnets)]:
+    if (waits := redundancy.waits) and left_s and not is_endless(left_s):
         remedy = WHEN_TO_END if any(REASONS[wait.reason].needless_if for wait in waits) else "The wait ends by itself"
-        return f"{cause} yet, as leases unknown to it may be running. {remedy}", []
+        return f"{cause} {time_left(left_s)}, as leases unknown to it may be running. {remedy}", []
     if elsewhere := partners_waits(redundancy):
         return f"{cause}, as {elsewhere}", []
     return (
