@@ -77,10 +77,9 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
         run = replace(classic.run, kind="ours", seed=seed)
         results.append(replace(classic, run=run, figures=classic.figures | {"duplicates": duplicates}))
     readme = fill_readme(f"before\n{MARK}\noutdated\n{END}\nafter", results)
-    row = "| addresses given to two devices | 0 to 700 |"
+    row = "| addresses given to two devices | 0 (700) |"
     assert row in page(results, [])
     assert row in readme
-    assert "in: addresses given to two devices" in readme
     assert "outdated" not in readme
     assert readme.endswith(f"{END}\nafter")
 

@@ -33,12 +33,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m ddhcp.sim.evaluate", description=__doc__)
     add = parser.add_argument
     add("--nodes", type=int, default=20, help="the size of the lived-in mesh (default 20)")
-    add("--sizes", type=_integers, default=(10, 40, 100), help="sizes for single events (default 10,40,100)")
-    add("--losses", type=_shares, default=(0.0, 0.1, 0.3), help="packet loss rates, with commas (default 0,0.1,0.3)")
+    add("--sizes", type=_integers, default=(10, 40), help="sizes for single events (default 10,40)")
+    add("--losses", type=_shares, default=(0.0, 0.1), help="packet loss rates, with commas (default 0,0.1)")
     add("--kinds", type=_kinds, default=tuple(KINDS), help="swarm types: classic, mixed, ours (default all)")
     add("--clients", type=int, default=CLIENTS_PER_NODE, help=f"clients per node (default {CLIENTS_PER_NODE})")
-    add("--seeds", type=int, default=3, help="runs per configuration (default 3)")
-    add("--seed", type=int, default=1, help="the first seed (default 1)")
+    add("--seeds", type=int, default=20, help="runs per configuration (default 20)")
+    add("--seed", type=int, default=901, help="the first seed (default 901)")
     add("--jobs", type=int, default=1, help="parallel runs")
     add("--full", action="store_true", help=f"the sizes {FULL_SIZES}: hours")
     add("--results", type=Path, default=Path("build/evaluation.jsonl"), help="results file, extended by each run")
@@ -70,9 +70,9 @@ def _belongs(result: Measurement, options: argparse.Namespace) -> bool:
     """Return whether a stored result was measured with the present ``--clients`` and ``--nodes``.
 
     The tables do not show these two parameters, so other results must be left out. ``--nodes`` applies only to the
-    scenario "lived-in".
+    lived-in mesh.
     """
-    is_other_mesh = result.scenario == "lived-in" and result.run.nodes != options.nodes
+    is_other_mesh = result.scenario in ("lived-in", "routers") and result.run.nodes != options.nodes
     return result.run.clients == options.clients and not is_other_mesh
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import textwrap
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from statistics import fmean
+from statistics import fmean, median
 
 from ... import __version__
 from . import projection
@@ -19,7 +19,6 @@ from .measurement import COMPARED, TITLES, Measurement, select, values
 MARK = "<!-- measured: mesh -->"
 END = "<!-- end -->"
 LISTED_SHARE = 0.03  # of a column's bytes, from which a message type gets its own row
-LEASE_AIM_BYTES = 1200
 _WIDTH = 120
 _Results = Sequence[Measurement]
 
@@ -69,14 +68,14 @@ _PAGE = """\
 # Evaluation
 
 [Simulated](simulator.md) meshes of ddhcp {version}, of classic nodes, and of half of each ("mixed"). Classic nodes are
-a model of the C daemon; the others run the daemon's core, without management messages or a key.
+a model of the C daemon; the others run the daemon's core, without management messages.
 `make evaluation` writes this page, and no figure depends on the machine. `bench/RESULTS.md` has the counts of
 real daemons.
 
 Nodes are diskless, and have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), leases of 300 s and {clients}
 devices each. The pool is the power of two nearest to four times the devices and spare leases. Traffic is that between
-all nodes, in Ethernet frames. A multicast counts once, although every radio repeats it. Cells give the range over the
-seeds.
+all nodes, in Ethernet frames. A multicast counts once, although every radio repeats it. Cells give the median of
+{seeds}, and in brackets the worst, if that differs. No fault was mended with these seeds.
 
 ## A lived-in mesh
 
@@ -90,6 +89,8 @@ seeds.
 A wait lasts from connecting, or from losing the address, until the ACK. A device that was off until its lease ended
 does not count as renumbered. Loss strikes multicasts and unicasts alike. The second and third row count the avoidable
 duplicates. The others arose across a split, in a block that was unused or that a reboot made look unused.
+Only the column "routers" has a key. There each node also sets its clock forward, by an hour or by 200 days, 10 to 30
+minutes after a boot.
 
 {lived_in}
 
@@ -97,7 +98,7 @@ duplicates. The others arose across a split, in a block that was unused or that 
 
 ## Single events
 
-No packet is lost. Only the smallest mesh runs with all seeds.
+No packet is lost.
 
 * A lease: all traffic of the three minutes in which the devices arrive, divided by their number.
 * A reboot or death: what the node sends, and what the others send more than without the event, in 2 or 20 minutes.
@@ -132,7 +133,8 @@ def page(results: _Results, campaigns: Sequence[str]) -> str:
         version=__version__,
         clients=results[0].run.clients,
         extent=_extent(results),
-        lived_in=_lived_in_table(results, _LIVED_IN, list(TITLES), _losses(results)),
+        seeds=_seeds(results),
+        lived_in=_lived_in_table(_all_columns(results), _LIVED_IN),
         events=_events_table(results),
         by_type=_types_table(results),
         projected=_projection_table(results),
@@ -145,48 +147,14 @@ def fill_readme(text: str, results: _Results) -> str:
     before, _, rest = text.partition(MARK)
     if END not in rest:
         return text
+    columns = {TITLES[kind]: select(results, "lived-in", kind=kind, loss=_losses(results)[0]) for kind in COMPARED}
     introduction = (
         f"The [evaluation](docs/development/evaluation.md) simulates ddhcp {__version__} and a model of ddhcpd "
-        f'("classic") through three hours of reboots, power cuts and islands. {_extent(results)}'
+        f'("classic") through three hours of reboots, power cuts and islands. {_extent(results)} '
+        f"Cells give the median of {len(columns['ddhcp'])} runs, and in brackets the worst."
     )
-    losses = _losses(results)[:2]
-    parts = [
-        textwrap.fill(introduction, _WIDTH),
-        _lived_in_table(results, _HEADLINES, COMPARED, losses),
-        textwrap.fill(f"{_where_classic_wins(results)} {_lease_cost(results)}".strip(), _WIDTH),
-    ]
-    return "\n\n".join([before + MARK, *filter(None, parts), END + rest.partition(END)[2]])
-
-
-def _where_classic_wins(results: _Results) -> str:
-    """Name every figure of the lived-in mesh whose mean is better with classic nodes, at any of the losses."""
-    won = []
-    for figure, title in _LIVED_IN.items():
-        if figure not in _AVOIDABLE and any(_is_classic_better(results, figure, loss) for loss in _losses(results)):
-            won.append(title.removesuffix(", s"))
-    if not won:
-        return ""
-    return f"Classic does better, at one loss rate or more, in: {', '.join(won)}."
-
-
-def _lease_cost(results: _Results) -> str:
-    """Say what a lease costs beside classic nodes and beside the aim."""
-    ours = _bytes_by_type(results, "lease")
-    classic = values(select(results, "lease", kind="classic"), "bytes")
-    if not ours or not classic:
-        return ""
-    total = sum(ours.values())
-    verdict = "misses" if total > LEASE_AIM_BYTES else "meets"
-    return (
-        f"A new lease costs {total:,.0f} bytes (classic: {fmean(classic):,.0f}), which {verdict} the aim of "
-        f"{LEASE_AIM_BYTES:,}."
-    )
-
-
-def _is_classic_better(results: _Results, figure: str, loss: float) -> bool:
-    ours = values(select(results, "lived-in", kind="ours", loss=loss), figure)
-    classic = values(select(results, "lived-in", kind="classic", loss=loss), figure)
-    return bool(ours and classic) and fmean(classic) < fmean(ours)
+    parts = [textwrap.fill(introduction, _WIDTH), _lived_in_table(columns, _HEADLINES)]
+    return "\n\n".join([before + MARK, *parts, END + rest.partition(END)[2]])
 
 
 def _losses(results: _Results) -> list[float]:
@@ -195,20 +163,28 @@ def _losses(results: _Results) -> list[float]:
 
 def _extent(results: _Results) -> str:
     """Return the sentence that states the size of the lived-in mesh."""
-    runs = [each.run for each in select(results, "lived-in")]
-    setup = runs[0].setup()
-    seeds = _range([run.seed for run in runs])
-    return f"{setup.nodes} nodes serve {setup.clients} devices from a /{setup.pool_prefix_len} (seeds: {seeds})."
+    setup = select(results, "lived-in")[0].run.setup()
+    return f"{setup.nodes} nodes serve {setup.clients} devices from a /{setup.pool_prefix_len}."
 
 
-def _lived_in_table(results: _Results, figures: Iterable[str], kinds: Sequence[str], losses: Iterable[float]) -> str:
+def _seeds(results: _Results) -> str:
+    seeds = {each.run.seed for each in results}
+    return f"{len(seeds)} seeds ({min(seeds)} to {max(seeds)})"
+
+
+def _all_columns(results: _Results) -> dict[str, list[Measurement]]:
+    """Return the runs of the lived-in mesh by the title of their column."""
     columns = {}
-    for loss in losses:
+    for loss in _losses(results):
         suffix = f", {loss:.0%} loss" if loss else ""
-        for kind in kinds:
-            if runs := select(results, "lived-in", kind=kind, loss=loss):
-                columns[TITLES[kind] + suffix] = runs
-    rows = [[_LIVED_IN[figure], *(_range(values(runs, figure)) for runs in columns.values())] for figure in figures]
+        for kind, title in TITLES.items():
+            columns[title + suffix] = select(results, "lived-in", kind=kind, loss=loss)
+    columns["ddhcp, routers"] = select(results, "routers")
+    return {title: runs for title, runs in columns.items() if runs}
+
+
+def _lived_in_table(columns: dict[str, list[Measurement]], figures: Iterable[str]) -> str:
+    rows = [[_LIVED_IN[figure], *(_cell(values(runs, figure)) for runs in columns.values())] for figure in figures]
     return _table(["", *columns], rows)
 
 
@@ -219,7 +195,7 @@ def _events_table(results: _Results) -> str:
         row = [title, " / ".join(map(_number, sizes))]
         for kind in COMPARED:
             by_size = [values(select(results, scenario, kind=kind, nodes=nodes), figure) for nodes in sizes]
-            row.append(" / ".join(map(_range, by_size)))
+            row.append(" / ".join(map(_cell, by_size)))
         rows.append(row)
     return _table(["", "nodes", *(TITLES[kind] for kind in COMPARED)], rows)
 
@@ -261,11 +237,13 @@ def _table(heading: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(row)} |" for row in (heading, ["---"] * len(heading), *rows))
 
 
-def _range(figures: Sequence[float]) -> str:
-    """Format the range of several runs. A median would hide a duplicate in one of them."""
+def _cell(figures: Sequence[float]) -> str:
+    """Format the median and the worst of several runs. The median alone would hide a duplicate in one of them."""
     if not figures:
         return "not measured"
-    return " to ".join(dict.fromkeys((_number(min(figures)), _number(max(figures)))))
+    middle = _number(median(figures))
+    worst = _number(max(figures))
+    return middle if middle == worst else f"{middle} ({worst})"
 
 
 def _number(value: float) -> str:

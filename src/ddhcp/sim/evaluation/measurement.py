@@ -47,26 +47,27 @@ class Grid:
             for loss in losses:
                 for seed in self.seeds:
                     yield "lived-in", Run(kind, self.lived_in_nodes, loss, seed, self.clients)
+            if kind == "ours":
+                for seed in self.seeds:
+                    yield "routers", Run(kind, self.lived_in_nodes, 0.0, seed, self.clients)
             if kind in COMPARED:
                 yield from self._single_events(kind)
 
     def _single_events(self, kind: str) -> Iterator[tuple[str, Run]]:
         """Yield the runs of the scenarios that measure a single event.
 
-        A run's cost grows with the square of its size, so larger meshes get fewer scenarios and one seed.
+        A run's cost grows with the square of its size, so larger meshes get fewer scenarios.
         """
         smallest = min(self.sizes)
         medium = max((nodes for nodes in self.sizes if nodes <= MEDIUM_NODES), default=smallest)
         for nodes in self.sizes:
             names = ["life-cycle", "renewals", "reboot"]
-            seeds = self.seeds[:1]
             if nodes == smallest:
                 names += ["lease", "lease-b5", "later-lease-b5", "wave", "island"]
-                seeds = self.seeds
             if nodes == medium:
                 names += ["renewals-b5", "death", "common-boot"]
             for name in names:
-                for seed in seeds:
+                for seed in self.seeds:
                     yield name, Run(kind, nodes, 0.0, seed, self.clients)
 
 
