@@ -21,6 +21,7 @@ NOT_RUN = {
     "/ip dhcp-server lease print terse file=leases": "it needs RouterOS",
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
     "ddhcp init --ipv6": "tests/docs/setup/how-to/ipv6.sh makes its pair with that flag",
+    "ddhcp init --mesh -c br-lan -i bat0": "the README's test has a pair; the mesh guide's test runs this command",
     "make test": RECURSIVE,
     "make test-all": RECURSIVE,
     "make site": CI_BEFORE,
