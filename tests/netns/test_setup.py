@@ -22,6 +22,7 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import NAME_SERVER, ROUTER, TIMEOUT_S, Host, Switch
 from support.machine import run
+from support.seeds import new_mac
 from support.setup_site import FIRST, SECOND, Client, clients, resolve, switch
 from support.testbed.pair import has_lost_lease
 
@@ -370,7 +371,7 @@ def test_the_survivor_of_a_pair_on_a_direct_cable_prints_how_to_add_a_replacemen
         "ip", "link", "add", "sync0", "netns", str(first.pid), "type", "veth", "peer", "sync0", "netns", str(second.pid)
     )
     for host in (first, second):
-        host.run("echo 0 >/proc/sys/net/ipv6/conf/sync0/accept_dad; ip link set sync0 up")
+        host.run(f"echo 0 >/proc/sys/net/ipv6/conf/sync0/accept_dad; ip link set sync0 address {new_mac()} up")
     second.run(first.json("ddhcp init -c eth0 -i sync0")["join_command"] + " -i sync0")
     known = clients(2)
     assert switch.lease(known)
