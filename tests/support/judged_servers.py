@@ -117,5 +117,5 @@ class JudgedMesh(JudgedLan):
         return super().exchange(kind, client, nodes[client % len(nodes)] if at is None else at, **fields)
 
     def fill(self):
-        for node in self.running():
+        for node in self.running() * 2:  # an offer that came too late for its device must lapse first
             self.arrive(RANGE_SIZE, at=node)

@@ -44,8 +44,14 @@ FIXED_SEEDS = (
     *COPIED_LEASES,
     *STALE_SLACK,
 )
-# A dead node misses a lowering, and then a raise; a raise follows a lost disk; a retired node's claim is restored.
-MESH_SEEDS = (11, 15, 24)
+MESH_SEEDS = {
+    11: "a dead node misses a lowering, and then a raise",
+    15: "a raise follows a lost disk",
+    24: "a retired node's claim is restored",
+    139: "a block is released while a node that has stored its claim is off",
+    159: "a replica is told of peer-down before it has noticed the failure",
+    175: "a relayed claim expires after an undone year",
+}
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 

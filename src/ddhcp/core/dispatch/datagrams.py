@@ -132,6 +132,8 @@ class PeerDispatcher(Component):
         if isinstance(message, UpdateClaim):
             context.tally.claims_received += 1
             claims = _aged(message.claims, int(waited_s))
+            if not peer.refreshes:
+                self._components.orphans.on_first_announcement(peer, now)
             self._components.activity.on_announcement(peer, claims, waited_s, now)
             self._components.peer_claims.on_update_claim(peer, claims, now)
             self._components.discovery.identify(peer, now)

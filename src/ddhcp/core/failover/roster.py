@@ -163,6 +163,8 @@ class RosterExchange(Component):
                 self._partners.on_retired_by(sender, now)
             if entry.node == context.address or entry.node in self._peers.retired:
                 continue
+            if entry.verdict in (IS_RETIRED, IS_DECLARED_DOWN) and peer is not None and self._may_answer(peer):
+                self._channels.probe(peer, now)  # a mesh has no heartbeats; the roster's last repeat finds the result
             # The age is in whole seconds, hence the margin of one.
             is_silent = peer is not None and peer.last_sign_at < at - 1 and not self._may_answer(peer)
             if entry.verdict == IS_RETIRED and is_silent:

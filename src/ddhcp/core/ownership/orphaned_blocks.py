@@ -25,7 +25,7 @@ from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
 from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
-from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, Block, BlockEvent, BlockState
+from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, Block, BlockEvent, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
@@ -96,6 +96,8 @@ class Orphans(Component):
 
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
+        if 0 < block.slack_s < MAX_TIMEOUT_S and block.owner_address == UNKNOWN_ADDRESS:
+            return block.claim_expires_at  # no owner prolongs the claim, and the relaying node has allowed for leases
         return min(self._full_leases_end_at(block), self._spare_leases_end_at(block))
 
     def _spare_leases_end_at(self, block: Block) -> float:
@@ -183,6 +185,20 @@ class Orphans(Component):
             for block in self._table.known.values():
                 if block.is_claimed_by(peer.address) and self.is_forgotten_spare(block):
                     self._table.set_expiry(block, self.leases_end_at(block))
+
+    def on_first_announcement(self, peer: Peer, now: float) -> None:
+        """Let a mesh node's stored claims end with their leases, unless its announcement repeats them.
+
+        The node may have released such a block while this one was off.
+        """
+        if peer.address not in self._table.claims_of or not known_terms(peer):
+            return
+        for block in self._table.known.values():
+            if block.is_claimed_by(peer.address) and block.slack_s:
+                ends_at = self._times.leases_end_at(self._times.row_of(peer.address), block.index, now)
+                if ends_at < block.claim_expires_at:
+                    block.claim_expires_at = ends_at
+                    self._table.set_expiry(block, ends_at)
 
     def on_timed_out(self, block: Block, now: float) -> None:
         """Handle the timeout of a peer's block: keep it for an owner that may be alive, free it, or quarantine it."""
