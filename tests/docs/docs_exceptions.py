@@ -55,6 +55,7 @@ NOT_RUN = {
     "python -m bench.mesh_features": "it counts for 50 minutes; tests/daemon/names count in virtual time",
     "python -m bench.life_cycle --seconds 960": "it counts for a quarter of an hour; tests/emulated build its meshes",
     "python -m bench.core_load": "tests/bench/test_core_load.py",
+    "python -m bench.status_cost": "tests/bench/test_status_cost.py",
     "python -m bench.subnets": "tests/bench/test_subnets_bench.py",
     "python -m bench.authentication": "tests/bench/test_authentication_bench.py",
     "python -m bench.simulator": "it simulates for minutes; tests/sim run what it measures",

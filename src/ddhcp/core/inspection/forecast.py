@@ -151,13 +151,8 @@ class ForecastInspection(Component):
         """
         if not self._partners.is_stopped(peer):
             return True
-        pool = self._context.pool
-        for replicas in self._replica_sets.shared_with(peer.address):
-            first = pool.first_address(replicas.index)
-            has_added = added.overlaps(first, first + pool.block_size - 1)
-            if has_added and any(address in added for address in self._leases.unbound_at(replicas.index, peer.address)):
-                return True
-        return False
+        shared = self._replica_sets.shared_with(peer.address)
+        return any(address in added for each in shared for address in self._leases.unbound_at(each.index, peer.address))
 
     def is_releasable(self, address: Address, now: float) -> bool:
         """Return whether the operator may end a binding: no client but its own can have the address."""

@@ -15,6 +15,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Iterable
+from itertools import chain
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, ScopeNumber
@@ -116,10 +117,11 @@ class SupplyInspection(Component):
             for scope in scopes.intersection(leases.plan.scopes_in(group[0].index)):
                 for lease in ended_examples(group, leases, now):
                     examples[scope] += self._first_dynamic([lease.address], scope)
-                for node in group[0].members:
+                for node in {node for each in group for node in leases.allocators(each.index)}:
                     unbound = [address for each in group for address in leases.unbound_at(each.index, node)]
                     examples[scope] += self._first_dynamic(unbound, scope)
-        for index in [*self._table.claiming, *[block.index for block in self._running_waits.abandoned_blocks(now)]]:
+        abandoned = [block.index for block in self._running_waits.abandoned_blocks(now)]
+        for index in chain(self._table.claiming, abandoned, *self._running_waits.inquired_blocks().values()):
             for scope in scopes.intersection(leases.plan.scopes_in(index)):
                 examples[scope] += self._first_dynamic(leases.plan.dynamic_addresses(index), scope)
         return examples

@@ -297,7 +297,7 @@ class WaitInspection(Component):
         if now >= self._ledger.leases_end_at and not down and not self._partners.was_taken_over:
             return  # no lost store can have leases, and no partner has served in this node's place
         missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None] + down)
-        inquired = self._inquired_blocks()
+        inquired = self.inquired_blocks()
         for scope in plan.scope_numbers:
             free = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, plan.blocks_of(scope))
             free += inquired.get(scope, [])[:SAMPLED_BLOCKS]
@@ -311,7 +311,7 @@ class WaitInspection(Component):
                 if is_running and any(node in self._arbitration.missing_claimants(other, now) for other in free):
                     yield index, wait
 
-    def _inquired_blocks(self) -> dict[ScopeNumber, list[BlockIndex]]:
+    def inquired_blocks(self) -> dict[ScopeNumber, list[BlockIndex]]:
         """Return the blocks that some node tries to claim. A wait can keep such a claim from succeeding."""
         by_scope: dict[ScopeNumber, list[BlockIndex]] = {}
         for index, block in self._table.known.items():
