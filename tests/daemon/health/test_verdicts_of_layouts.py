@@ -200,3 +200,15 @@ def test_a_renumbered_server_lists_only_the_new_network():
     assert [each["network"] for each in server.ask("subnets")["subnets"]] == ["10.0.7.0/24"]
     status = server.status()
     assert (status["addresses"]["subnets"], status["subnet_redundancy"]["none"]) == (1, 0)
+
+
+def test_a_mesh_node_that_resumes_alone_promises_nothing():
+    mesh = Mesh(3, **SMALL)
+    known = mesh.arrive(1)
+    mesh.partition()
+    mesh.run_for(200)
+    mesh.feed(0, e.ClockStoodStill(30 * 86400))
+    mesh.run_for(75)
+    assert (verdict(mesh)["known"], verdict(mesh)["new"]) == ("some", "none")
+    assert mesh.renew(known) == {0}
+    assert not mesh.arrive(1)

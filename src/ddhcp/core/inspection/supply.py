@@ -181,7 +181,8 @@ class SupplyInspection(Component):
         components = self._components
         missing = components.arbitration.missing_claimants(index, now)
         undeclared = [node for node in missing if not self._running_waits.is_down(node)]
-        if not components.claims.is_available or any(node not in self._peers.partners for node in undeclared):
+        is_closed = not components.claims.is_available or components.arbitration.is_closed_since_pause(index, now)
+        if is_closed or any(node not in self._peers.partners for node in undeclared):
             return math.inf  # the claim needs etcd, or a missing server that no timer will declare down
         if undeclared:
             wait_s = max(wait_s, self._forecast.timed_s(undeclared, index, None, now))
@@ -190,5 +191,5 @@ class SupplyInspection(Component):
         if wait_s > 0:
             return wait_s
         if components.arbitration.is_withheld(index, now) or not components.waits.may_claim(index, now):
-            return math.inf  # no wait runs, so only a partner's return helps
+            return math.inf  # no wait runs, so only a peer's return helps
         return components.learning.left_s(now) if components.learning.is_running else 0.0

@@ -228,6 +228,10 @@ class ClaimArbitration(Component):
         is_refused = any(now < self._waits.for_lost_stores(partner, index).ends_at for partner in asked)
         return is_refused or not self._waits.knows_own_share(index, now)
 
+    def is_closed_since_pause(self, index: BlockIndex, now: float) -> bool:
+        """Return whether a long pause has cost this node its share, and a free block's arbiter is silent."""
+        return self._requires_consent and bool(self._unheard_since_pause(now)) and self._cannot_get_consent(index, now)
+
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the unreachable partners and the nodes that are down, whose consent a free block's claim needs."""
         if not self._requires_consent or self.may_claim_alone(index, now):
