@@ -226,7 +226,7 @@ class Components(State):
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
         )
-        self.giving_way = GivingWay(self, self.absences, self.supervisor, self.join_swarm)
+        self.giving_way = GivingWay(self, discovery, self.absences, self.supervisor, self.join_swarm)
         lowered_terms = LoweredTerms(self, channels, publisher)
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
         self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)

@@ -21,7 +21,7 @@ from .writer import CommitResult, Writer, WriterExited
 
 # Effects that may wait for a commit, three per reply. The excess is dropped, and its clients retransmit.
 MAX_WAITING: Final = 24576
-STALLED_AFTER_S = 60.0  # a commit that takes longer counts as failing: its clients have given up by then
+STALLED_AFTER_S = 15.0  # a longer commit counts as failing: an ACK may wait for two, and its client gives up by then
 CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdown
 
 

@@ -6,6 +6,7 @@ import math
 
 import pytest
 
+from ddhcp.core import events as e
 from ddhcp.daemon.runtime.starvation import Starvation
 from support.ailing_swarm import AilingLan, AilingMesh
 
@@ -67,10 +68,46 @@ def test_a_starved_server_returns_by_itself():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sync_s", [3, 7])
-def test_one_of_two_slow_partners_goes_on(sync_s):
+def test_two_slow_partners_both_go_on(sync_s):
     lan = AilingLan(2)
     lan.machines[0].sync_s = lan.machines[1].sync_s = sync_s
     assert longest_wait_s(lan.come(20, gap_s=3, then_s=30)) < 30
+    assert muted(lan) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("later_s", [0, 66])  # the pauses coincide, as on one host
+def test_no_server_gives_way_to_a_partner_that_is_starved_too(later_s):
+    lan = AilingLan(2)
+    lan.machines[0].starve(1, 0.1, 9999)
+    lan.run_for(later_s)
+    lan.machines[1].starve(1, 0.1, 90)
+    lan.run_for(40)
+    devices = lan.come(8, then_s=5)
+    assert longest_wait_s(devices) < 3, "before any retransmission"
+    assert min(device.waited_s for device in devices) < 1, "the servers do not both wait for the other"
+    assert len({device.lease.server_identifier for device in devices}) == 2
+    lan.run_for(60)
+    assert muted(lan) == [0], "the partner has recovered"
+
+
+def test_a_hung_disk_leaves_the_devices_to_a_slow_partner():
+    lan = AilingLan(2)
+    lan.machines[0].sync_s, lan.machines[1].sync_s = 9999, 3
+    assert longest_wait_s(lan.come(10, gap_s=8, then_s=30)) < 45
+
+
+@pytest.mark.parametrize("slow", [0, 1])
+def test_a_slow_server_serves_while_its_partner_lacks_the_client_link(slow):
+    lan = AilingLan(2)
+    lan.machines[slow].sync_s = 3
+    lan.come(4, then_s=60)
+    assert muted(lan) == [slow]
+    lan.feed(1 - slow, e.ClientLinkDown("client0"))
+    assert longest_wait_s(lan.come(4, at=slow, then_s=40)) < 40
+    lan.feed(1 - slow, e.ClientLinkUp(lan.client_link(1 - slow)))
+    lan.run_for(20)
+    assert muted(lan) == [slow]
 
 
 @pytest.mark.slow

@@ -34,6 +34,7 @@ from ...swarm.constants import (
     CAN_NAME,
     CAN_STAND_BY,
     CAN_WIDEN,
+    IS_SLOW,
     WANTS_STANDBY,
 )
 from ..identity.peer import Peer
@@ -206,6 +207,11 @@ def keeps_mesh_terms(peer: Peer) -> bool:
 def keeps_lead_time(peer: Peer) -> bool:
     """Return whether a peer is a mesh node that grants only the lead time in a block without a replica."""
     return peer.can(CAN_KEEP_LEAD) and not peer.partner_address
+
+
+def is_slow(peer: Peer) -> bool:
+    """Return whether a peer's last HELLO said that its machine is slow. An older peer never says so."""
+    return peer.can(IS_SLOW)
 
 
 def tells_terms(peer: Peer) -> bool:

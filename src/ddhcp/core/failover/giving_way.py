@@ -2,6 +2,7 @@
 
 A slow node answers too late for clients, yet often enough never to be declared down, so its free addresses would help
 nobody. The node therefore *gives way*: it acts as if its store had failed, for as long as a partner serves instead.
+Partners on one host or storage become slow together. They tell each other so in their HELLOs, and both go on serving.
 """
 
 from __future__ import annotations
@@ -11,8 +12,10 @@ from collections.abc import Callable
 from typing import Final
 
 from ..authority.standing import GRACE_S
+from ..compat.capabilities import is_slow
 from ..events import Slowness, StoreHealth
 from ..identity.peer import MISSED_BEACONS, Peer
+from ..membership.discovery import PeerDiscovery
 from ..state.absence import Cause
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
@@ -20,18 +23,21 @@ from .absences import Absences
 from .supervisor import Supervisor
 
 REVIEW_S: Final = 1.0  # between two looks at the partners, while this node is slow
-# Partners on one host or storage become slow together, and one must go on serving. So the higher address takes this
-# much longer both to give way and to return, and sees meanwhile what the other has done.
-TIE_BREAK_S: Final = 20.0
 
 
 class GivingWay(Component):
     """Sets ``Context.can_commit`` and ``Context.is_slow``. ``join_swarm`` greets the peers after a silence."""
 
     def __init__(
-        self, state: State, absences: Absences, supervisor: Supervisor, join_swarm: Callable[[float], None]
+        self,
+        state: State,
+        discovery: PeerDiscovery,
+        absences: Absences,
+        supervisor: Supervisor,
+        join_swarm: Callable[[float], None],
     ) -> None:
         super().__init__(state)
+        self._discovery = discovery
         self._absences = absences
         self._supervisor = supervisor
         self._join_swarm = join_swarm
@@ -64,8 +70,13 @@ class GivingWay(Component):
 
     def _review(self, now: float) -> None:
         context = self._context
-        running = [peer for peer in self._peers.partners.values() if self._is_running(peer)]
-        self._gives_way = context.is_slow and any(self._gives_way or self._is_ready(peer, now) for peer in running)
+        if context.is_slow and context.link_up and not context.stopping:
+            for address in self._peers.partners:  # the answer shows whether the partner is slow too
+                self._discovery.probe(address)
+        healthy = [
+            peer for peer in self._peers.partners.values() if self._is_running(peer) and self._can_stand_in(peer)
+        ]
+        self._gives_way = context.is_slow and any(self._gives_way or self._is_ready(peer, now) for peer in healthy)
         can_commit = self._is_writable and not self._gives_way
         if can_commit == context.can_commit:
             return
@@ -77,23 +88,25 @@ class GivingWay(Component):
         self._supervisor.review_all()
         context.internal_events.append(AddressesFree())
 
-    def _tie_break_s(self, peer: Peer) -> float:
-        return TIE_BREAK_S if self._context.address > peer.address else 0.0
-
     def _is_running(self, peer: Peer) -> bool:
         """Return whether a partner ran at the previous review. After a pause, its later messages may be unread."""
-        patience_s = MISSED_BEACONS * self._context.config.heartbeat_s + self._tie_break_s(peer)
+        patience_s = MISSED_BEACONS * self._context.config.heartbeat_s
         is_heard = self._reviewed_at - peer.last_sign_at < patience_s
         return is_heard and not peer.has_left and not peer.is_down
 
+    def _can_stand_in(self, peer: Peer) -> bool:
+        """Return whether a partner serves all clients of this node, and in time."""
+        served = peer.served
+        if served is None or peer.pool is None:  # its subnets have changed, and a silent node cannot ask for the list
+            return False
+        has_gaps = any(served.gaps(first, last) for first, last in self._context.served_addresses.spans)
+        return not has_gaps and not is_slow(peer)
+
     def _is_ready(self, peer: Peer, now: float) -> bool:
-        """Return whether a partner could serve all clients of this node."""
-        if peer.last_sign_at <= self._slow_since + self._tie_break_s(peer):  # the partner may have given way itself
+        """Return whether this node may begin to give way to a healthy partner."""
+        if peer.last_sign_at <= self._slow_since:  # the partner may have given way itself
             return False
         if now < peer.restarted_at + GRACE_S:  # the partner may be waiting for this node's leases
-            return False
-        served = peer.served
-        if served is None or any(served.gaps(first, last) for first, last in self._context.served_addresses.spans):
             return False
         # Prevents (Return): this node has declared the partner down and leased its free addresses; the partner returns,
         # never learns of that, and leases them again.

@@ -22,7 +22,7 @@ from ...swarm import (
     VERSION,
     Hello,
 )
-from ...swarm.constants import WANTS_STANDBY
+from ...swarm.constants import IS_SLOW, WANTS_STANDBY
 from ..compat.capabilities import CAPABILITIES
 from ..compat.classic import is_classic
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
@@ -64,6 +64,8 @@ class PeerDiscovery(Component):
         context = self._context
         # A scope is floating if this node's only address there is the router's, which may move to a partner.
         capabilities = CAPABILITIES | (WANTS_STANDBY if self._demand.floating else 0)
+        if context.is_slow:
+            capabilities |= IS_SLOW
         return Hello(
             wants_answer, capabilities, context.incarnation, context.config.software, plan=self._leases.plan.digest,
             served=context.served, name=context.config.name, subnets=context.subnets_digest,

@@ -26,6 +26,7 @@ from ....primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ....swarm import ServedLink
 from ...authority.standing import Standing
 from ...bindings.address_space import AddressSpace
+from ...compat.capabilities import is_slow
 from ...events import ClientLink
 from ...identity.peer import Peer
 from ...membership.failure_detection import SLOT_ALONE, is_own_slot
@@ -191,13 +192,19 @@ class LoadBalancer(Component):
         if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
             misses = _Misses()
         delay_s = DEFER_S
-        if self._context.is_slow:  # any other server is quicker, even one that has first waited for this node
+        if self._context.is_slow and self._has_quicker_peer(now):  # that peer may first wait for this node
             misses = _Misses()
             delay_s = 2 * DEFER_S
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
         self._deferred[key] = _DeferredMessage(exchange, now + delay_s, misses)
         return True
+
+    def _has_quicker_peer(self, now: float) -> bool:
+        """Return whether another server runs and is not slow."""
+        heartbeat_s = self._context.config.heartbeat_s
+        peers = (server.peer for server in self._link_peers.values())
+        return any(not is_slow(peer) and not peer.is_silent_everywhere(heartbeat_s, now) for peer in peers)
 
     def _key(self, exchange: Exchange4) -> tuple[str, tuple[int, ...], bytes]:
         """Identify a client. A switch or router may ask in several relayed subnets with one hardware address."""
