@@ -122,7 +122,7 @@ def test_the_status_names_when_a_spare_block_opens(then, verdict):
         mesh.live(1)
     assert "Enlarge the range" not in str(problems(mesh, 1))
     (pools,) = mesh.nodes[1].subnets.supply.waits(mesh.now).values()
-    assert list(pools.values()) == [pytest.approx(opens_at - mesh.now)]
+    assert list(pools.values()) == [pytest.approx(opens_at - mesh.now, abs=1)]  # a restored claim is rounded up
     check_first_leased_at(mesh, address, opens_at)
     assert len(mesh.held()) == SIZE
 
