@@ -572,7 +572,7 @@ class Peer(NamedNode):
     dashboard: NotRequired[Annotated[str, "The URL of a partner's dashboard"]]
     blocks: NotRequired[Annotated[Count, "The IPv4 blocks that the peer claims"]]
     presence: NotRequired[Annotated[str, "In a mesh. gone: no longer counted", one_of("heard", "missing", "gone")]]
-    can_retire: NotRequired[Annotated[bool, "In a mesh: whether all nodes have had the time to miss the peer"]]
+    can_retire: NotRequired[Annotated[bool, "In a mesh: whether the peer is known to be missing"]]
 
 
 class MeshNode(NamedNode):
@@ -589,6 +589,7 @@ class MeshNode(NamedNode):
 class Peers(TypedDict):
     peers: list[Peer]
     left_out: Count
+    mesh: NotRequired[Annotated[Mesh | None, "As in the status, at the time of this list"]]
 
 
 class Refusal(TypedDict):

@@ -87,7 +87,7 @@ class PeerView:
     ``state``: "up", "silent" (overdue), "stopped" (cleanly) or "unheard" (known only indirectly).
     ``is_running``: it is up, or so little overdue that lost announcements may be the cause.
     ``incarnation``: changes at each of its restarts.
-    ``silent_s``: ``heard_ago_s``, but at most this node's uptime. ``expected_s``: its longest announcement interval.
+    ``silent_s``: ``heard_ago_s``, but at most this node's uptime.
     ``has_served``: it may have had clients.
     """
 
@@ -108,7 +108,6 @@ class PeerView:
     is_partner: bool = False
     incarnation: bytes = b""
     silent_s: float = 0.0
-    expected_s: float = 0.0
     has_served: bool = True
 
 

@@ -174,11 +174,10 @@ def _nodes(daemon: Daemon, options: argparse.Namespace) -> Printed:
         raise CtlError("searching and sorting servers needs a daemon of version 0.9 or later; restart or upgrade it")
     family = node_table.counted_family(status)
     query_all_nodes(daemon, None if family == 4 else family)
-    status = daemon.status()  # the query may have found a node missing
     reply = daemon.ask(commands.PEERS)
     rows = node_table.node_rows(status, reply["peers"], daemon.device_counts(family))
     found = node_table.selected(rows, options.search or "", options.sort or "state", descending=options.reverse)
-    show(options, lambda: views.nodes(found, status))
+    show(options, lambda: views.nodes(found, {**status, "mesh": reply["mesh"]}))
     return {**reply, "nodes": found}
 
 

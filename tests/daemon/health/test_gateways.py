@@ -37,6 +37,8 @@ def test_check_warns_if_all_clients_depend_on_one_of_several_gateways(lan, named
             server.feed_event(e.Reconfigure(replace(server.node.config, options=options)))
     found = {each["name"] for each in lan.servers[1].ask("check")["findings"]}
     assert found & {ROUTER, DNS, "no-router", "no-dns-server"} == expected
+    warned = ["as their router" in server.ask("status")["stop"]["reason"] for server in lan.servers]
+    assert warned == [named != VIRTUAL, named is None]
 
 
 @pytest.mark.parametrize("is_on_batman", [False, True])

@@ -7,6 +7,7 @@ import logging
 import re
 from contextlib import closing
 from dataclasses import replace
+from ipaddress import IPv4Address
 
 import pytest
 
@@ -15,7 +16,6 @@ from ddhcp.core import events as e
 from ddhcp.core.membership import persisted_peers
 from ddhcp.ctl.main import main as ddhcpctl
 from ddhcp.daemon.alerts import service
-from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.cluster import mesh_nodes
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import settled
@@ -58,8 +58,11 @@ class Mesh(VirtualCluster):
         statuses = [self.hosts[number].status() for number in nodes]
         return {(status["mesh"]["text"], status["health"]) for status in statuses}
 
-    def table(self, search="", sort="state", *, descending=False):
-        host = self.hosts[0]
+    def shares_with_mill(self, number):
+        return "mill" in [peer["name"] for peer in self.hosts[number].status()["redundancy"]["peers"]]
+
+    def table(self, search="", sort="state", *, descending=False, at=0):
+        host = self.hosts[at]
         while (counts := command(self, host, "leases", everywhere=True, count=True))["nodes"]["waiting"]:
             pass
         rows = node_table.node_rows(host.status(), host.ask("peers")["peers"], [counts])
@@ -85,9 +88,11 @@ def test_the_table_counts_a_roamed_device_where_it_is_and_sorts_and_filters(conf
 
 @pytest.fixture
 def ctl(tmp_path, capsys):
-    def run(mesh, *arguments):
+    def run(mesh, *arguments, status=None):
         def answer(request):
             asked = dict(request.arguments)
+            if status and asked["command"] == "status":
+                return json.dumps(status).encode()
             return json.dumps(command(mesh, mesh.hosts[0], asked.pop("command"), **asked)).encode()
 
         with closing(Daemon(tmp_path / "s", answer)) as daemon:
@@ -192,17 +197,46 @@ def test_a_dead_node_is_forgotten_in_the_end(monkeypatch):
     assert list(mesh.table("gone")) == ["mill"]
 
 
-def test_the_table_finds_a_dead_node_at_once_but_retiring_waits_until_all_miss_it():
+@pytest.mark.parametrize("is_replica", [False, True])
+def test_the_table_finds_a_dead_node_at_once_and_all_nodes_accept_its_retirement(is_replica):
+    mesh = Mesh()
+    lease(mesh.swarm, MILL, 1)
+    mesh.swarm.run_for(5)
+    number = next(x for x in range(MILL) if mesh.shares_with_mill(x) == is_replica)
+    host = mesh.hosts[number]
+    mesh.kill_mill()
+    name, row = next(iter(mesh.table(at=number).items()))
+    assert (name, row["state"], row["devices"], row["can_retire"]) == ("mill", "missing", None, True)
+    assert host.status()["attention"][0]["remedies"] == [{"command": "retire", "node": "mill"}]
+    host.ask("retire", node="mill")
+    mesh.swarm.run_for(20)
+    assert {text for text, _ in mesh.views()} == {"4 of 4 nodes heard."}
+
+
+def test_the_sentence_below_the_table_is_as_recent_as_the_table(ctl):
     mesh = Mesh()
     mesh.kill_mill()
-    name, row = next(iter(mesh.table().items()))
-    assert (name, row["state"], row["devices"], row["can_retire"]) == ("mill", "missing", None, False)
-    with pytest.raises(RequestError, match="try again in"):
-        mesh.hosts[0].ask("retire", node="mill")
-    while not mesh.hosts[0].status()["attention"][0]["remedies"]:
-        assert mesh.views([0]) == {(WITHOUT_MILL, "warning")}
-        pass_time(mesh, 10)
-    mesh.hosts[0].ask("retire", node="mill")
+    lines = ctl(mesh, "peers", status=mesh.hosts[0].status()).splitlines()
+    assert (lines[1].split()[:2], lines[-1]) == (["mill", "missing"], WITHOUT_MILL)
+
+
+def test_a_wiped_node_counts_a_dead_replica_and_serves_from_new_blocks():
+    mesh = Mesh()
+    for number in range(MILL):
+        lease(mesh.swarm, number, number)
+    mesh.swarm.run_for(5)
+    number = next(filter(mesh.shares_with_mill, range(MILL)))
+    mesh.kill_mill()
+    former = set(mesh.hosts[number].node.own_blocks(mesh.swarm.now))
+    mesh.restart(number, Disk())
+    host = mesh.hosts[number]
+    assert "has claimed since are not withheld" in str(host.status()["problems"])
+    assert (
+        POOL.index_of(int(IPv4Address(lease(mesh.swarm, number, 9))))
+        in set(host.node.own_blocks(mesh.swarm.now)) - former
+    )
+    assert host.status()["mesh"]["text"].startswith("4 of 5 nodes heard. Missing: ")
+    host.ask("retire", node=host.status()["mesh"]["missing"][0])
     mesh.swarm.run_for(20)
     assert {text for text, _ in mesh.views()} == {"4 of 4 nodes heard."}
 
@@ -214,6 +248,8 @@ def test_a_check_reports_a_dead_node_once_and_not_for_each_replica():
     mesh.kill_mill()
     mesh.swarm.run_for(300)
     assert any("peer-missing" in problem_names(host) for host in mesh.hosts[:MILL])
+    assert all(len(host.status()["attention"]) <= 1 for host in mesh.hosts[:MILL])
+    assert "add a server" not in str([host.status()["problems"] for host in mesh.hosts[:MILL]])
     other = next(host for host in mesh.hosts if "peer-missing" not in problem_names(host))
     command(mesh, other, "leases", everywhere=True)
     pass_time(mesh, 5)
@@ -262,6 +298,7 @@ def test_a_large_mesh_is_queried_once_however_often_its_table_is_read():
         assert mesh.api("GET", "/status")["mesh"]["text"] == "300 of 300 nodes heard."
         first = mesh.api("GET", "/nodes?limit=8")
         assert (first["total"], len(first["nodes"])) == (300, 8)
+        assert first["mesh"]["heard"] == 300 - mesh.api("GET", "/nodes?search=missing")["total"]
         mesh.swarm.run_for(10)
         memos = []
         mesh.swarm.on_memo = lambda node, effect: memos.append(effect)

@@ -94,7 +94,7 @@ def test_a_longer_lease_time_beside_a_missing_mesh_node_comes_with_a_warning():
     assert "warning" not in answered(mesh, host, "config-set", **longer)
     mesh.stopped.add(1)
     mesh.arrive(0, gap_s=20)
-    assert "are back or count as down" in answered(mesh, host, "config-set", **longer)["warning"]
+    assert "Nodes that share leases with a missing node keep" in answered(mesh, host, "config-set", **longer)["warning"]
 
 
 def test_changes_that_a_stopped_partner_would_contradict_come_with_a_warning():

@@ -499,7 +499,8 @@ class Inspection(Component):
 
     def _is_only_former_owner(self, peer: Peer, now: float) -> bool:
         """Return whether nothing is known of a peer but an expired claim, which may be months old."""
-        return peer.heard_at == LONG_AGO and peer.claimed_until <= now and not self.name_of(peer.address)
+        is_in_use = peer.claimed_until > now or bool(self._replica_sets.shared_with(peer.address))
+        return peer.heard_at == LONG_AGO and not is_in_use and not self.name_of(peer.address)
 
     def peers(self, now: float) -> list[PeerView]:
         """Return all known peers, the most recently seen last."""
@@ -522,7 +523,6 @@ class Inspection(Component):
                 is_partner=bool(peer.partner_address),
                 incarnation=peer.incarnation,
                 silent_s=now - max(peer.heard_at, self._context.started_at),
-                expected_s=peer.expected_s,
                 has_served=peer.has_served and not self._is_only_former_owner(peer, now),
             )
             for peer in sorted(self._peers, key=lambda peer: peer.heard_at)

@@ -247,7 +247,10 @@ def _raised_times_in_mesh(node: Node, silent: Container[str | None], now: float)
     """Warn if a missing mesh node shares leases with this one, and so delays a longer lease time."""
     replicas = [peer for peer in node.inspect.redundancy(now).peers if not peer.is_partner]
     if absent := [peer for peer in replicas if peer.state != "up" or address_text(peer.address) in silent]:
-        yield f"Lease and lead times stay as they were until these nodes are back or count as down: {labels(absent)}."
+        yield (
+            f"Missing: {labels(absent)}. Nodes that share leases with a missing node keep the former lease and lead "
+            "times until that node is back or counts as down. The others use the new times at once."
+        )
 
 
 def _free_at_stopped_partners(

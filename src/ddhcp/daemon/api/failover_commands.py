@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from ...console.durations import at_most, duration
+from ...console.durations import duration
 from ...core import Node, dotted
 from ...core.authority.waits import SERVED_ALONE
 from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
@@ -23,7 +23,6 @@ from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import PeerView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.evidence import Evidence
-from ..cluster.mesh_nodes import retirable_in_s
 from ..cluster.reports import Absentee
 from ..health.muted import MUTED
 from ..health.occurrences import MAX_NAMED
@@ -72,8 +71,6 @@ def retire_peer(
     # A mesh node that shares no leases with this one is not probed, and so stays "up" long after it has gone missing.
     if peer.state != "up" or peer.address not in missing or node.inspect.is_muted:
         _require_silent(node, peer)
-    elif left_s := retirable_in_s(missing[peer.address]):
-        raise RequestError(f"not all nodes miss {label(peer)} yet; try again in {at_most(left_s)}", "conflict")
     feed(RetirePeer(peer.address))
     view = node.inspect.redundancy(now)
     text = verdict_text(view, node.subnets.supply.scarce(view.waits, now))

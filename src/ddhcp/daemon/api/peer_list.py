@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from ...core import Node
 from ..cluster.dispatcher import ClusterDispatcher
-from ..cluster.mesh_nodes import MeshNodes, retirable_in_s
+from ..cluster.mesh_nodes import MeshNodes
 from ..rows import peer_row
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -
             row["state"] = "silent"
         if peer.address in members:
             row["presence"] = "missing" if peer.address in missing or peer.state == "unheard" else "heard"
-            row["can_retire"] = peer.address in missing and not retirable_in_s(peer)
+            row["can_retire"] = peer.address in missing
         elif members:
             row["presence"] = "heard" if peer.state == "up" else "gone"
         if address := inspect.client_address(peer.address):
@@ -39,4 +39,4 @@ def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -
         if url := cluster.evidence.dashboard_of(peer.address):
             row["dashboard"] = url
         rows.append(row)
-    return {"peers": rows, "left_out": len(peers) - len(rows)}
+    return {"peers": rows, "left_out": len(peers) - len(rows), "mesh": mesh.as_json()}

@@ -375,10 +375,11 @@ class Evidence:
         identifiers = [*self.addresses(), *filter(None, [reach.duid()])]
         return Report(
             identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s, self.settings(),
-            gateways=list(self._gateways(served.values())),
+            gateways=list(self.gateways(served.values())),
         )  # fmt: skip
 
-    def _gateways(self, served: Iterable[SubnetReach]) -> Iterator[Gateway]:
+    def gateways(self, served: Iterable[SubnetReach]) -> Iterator[Gateway]:
+        """Yield the subnets among ``served`` for whose clients this host can route."""
         links = self._node.client_links()[0]
         for subnet in served:
             if address := gateway_address(subnet, links):

@@ -64,13 +64,6 @@ def peer_label(peer: PeerView) -> str:
     return peer.name or address_text(peer.address)
 
 
-def retirable_in_s(peer: PeerView) -> float:
-    """Return the time until a missing node can be retired. Its replicas ignore that until they have missed it too."""
-    if peer.state in ("stopped", "unheard"):
-        return 0.0
-    return max(0.0, MISSING_AFTER * peer.expected_s - peer.heard_ago_s)
-
-
 def _is_lost(peer: PeerView) -> bool:
     """Return whether lost multicasts cannot explain a peer's silence. A large radio mesh always loses some."""
     if peer.state == "unheard":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...control_protocol import commands
-from ..cluster.mesh_nodes import MeshNodes, peer_label, retirable_in_s
+from ..cluster.mesh_nodes import MeshNodes, peer_label
 from .occurrences import Finding, finding, listed
 from .remedies import Remedy
 
@@ -29,5 +29,5 @@ def island_findings(mesh: MeshNodes) -> Iterator[Finding]:
             f"No contact with {listed(names)}. Check power, ddhcp and the mesh link there. A missing node counts for a "
             f"week; if it is off for good, run `{retire}`.",
             subjects=names,
-            remedies=[retire] if len(missing) == 1 and not retirable_in_s(missing[0]) else [],
+            remedies=[retire] if len(missing) == 1 else [],
         )

@@ -173,7 +173,7 @@ def redundancy_findings(node: Node, view: RedundancyView, now: float) -> Iterato
 
 def _unreplicated(view: RedundancyView) -> Finding:
     missing = [peer for peer in view.peers if peer.state != "up"]
-    otherwise = "retire what will stay off" if _has_partner_in_sync(view) else "add a server"
+    otherwise = "retire what will stay off" if any(x.state == "up" for x in view.peers) else "add a server"
     if not missing:
         remedy = "See `ddhcpctl peers`."
     elif all(peer.is_running for peer in missing):

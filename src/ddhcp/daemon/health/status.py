@@ -209,7 +209,7 @@ class Health:
             "mesh": mesh.as_json(),
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
             "subnet_redundancy": self.subnets.counts(now),
-            "stop": stop_safety(node, redundancy, judged),
+            "stop": stop_safety(node, redundancy, judged, self._cluster.evidence),
             "subnets_lacking_redundancy": failover.lacking,
             "registry": None
             if registry is None

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from ...core import Node
 from ...core.authority.partners import NORMAL
 from ...core.views import RedundancyView
+from ..cluster.evidence import Evidence
 from .muted import MUTED
 from .occurrences import counted, listed
 from .redundancy import labels, wait_s
@@ -17,21 +18,21 @@ if TYPE_CHECKING:
     from ...control_protocol.replies import StopSafety
 
 
-def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement]) -> StopSafety:
+def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement], evidence: Evidence) -> StopSafety:
     """Return the status's "stop" object."""
     served = [each for each in judged if each.subnet.is_served and each.servers]
     if reason := next(_objections(node, view, served), ""):
         return {"safe": False, "reason": reason}
     if not node.subnets.reach.has_partners and _without_other(served, PROVEN):
-        return {
-            "safe": True,
-            "reason": "Other servers have all leases. Devices that reach only this server wait for its return.",
-        }
+        reason = "Other servers have all leases. Devices that reach only this server wait for its return."
+        return {"safe": True, "reason": reason}
     if not served:
         return {"safe": True, "reason": "This server has nothing to lease."}
     reason = "Other servers have all leases, and serve every subnet."
     if unproven := _without_other(served, PROVEN):
         reason += f" No client or check has yet shown that for {listed(unproven)}."
+    if any("routers" in gateway.roles for gateway in evidence.gateways(each.subnet for each in served)):
+        reason += " That holds for ddhcp only: devices use this host as their router."
     return {"safe": True, "reason": reason}
 
 

@@ -210,14 +210,13 @@ def wait_findings(view: RedundancyView, scarce: set[str], needed: list[str]) -> 
     """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
     # A subnet's timer counts a partner as down there, while it is still unreachable elsewhere.
     needed = [name for name in needed if not any(name in wait.lost for wait in view.waits)]
+    needs = f" That also needs {listed(needed)} back or declared down." if needed else ""
+    is_mesh = any(x.state == "up" for x in view.peers) and not any(x.is_partner for x in view.peers)
+    exempt = " Blocks that this node has claimed since are not withheld." if is_mesh else ""
     for name, kinds, ending in (
         ("unconfirmed", (ALL_FREE,), " Contact with the partners ends the wait."),
-        (
-            "takeover-pending",
-            _TAKEN_OVER,
-            f" That also needs {listed(needed)} back or declared down." if needed else "",
-        ),
-        ("recovering", (OWN_FREE,), " Known leases are renewed."),
+        ("takeover-pending", _TAKEN_OVER, needs),
+        ("recovering", (OWN_FREE,), f" Known leases are renewed.{exempt}"),
     ):
         if text := _described(view, scarce, *kinds):
             subnets = sorted(subnet for kind in kinds for wait in _withholding(view, kind) for subnet in wait.subnets)

@@ -105,7 +105,12 @@ ENDPOINTS = (
         "/nodes",
         nodes.list_nodes,
         "List the nodes of a mesh, with their devices",
-        response(nodes=array(schema_of(replies.MeshNode)), total=unsigned(), left_out=unsigned()),
+        response(
+            nodes=array(schema_of(replies.MeshNode)),
+            total=unsigned(),
+            left_out=unsigned(),
+            mesh=schema_of(replies.Mesh | None),
+        ),
         {
             "search": string("Parts of a name, address, state or software", maxLength=MAX_SUBJECT, default=""),
             "sort": string("Sort column", enum=list(node_table.ORDERS), default="state"),

@@ -39,4 +39,10 @@ async def list_nodes(queries: Queries, *, search: str, sort: str, descending: bo
     peers = await queries.command(commands.PEERS)
     rows = node_table.node_rows(status, peers["peers"], counts)
     found = node_table.selected(rows, search, sort, descending=descending)
-    return {"api": API_VERSION, "nodes": found[:limit], "total": len(found), "left_out": peers["left_out"]}
+    return {
+        "api": API_VERSION,
+        "nodes": found[:limit],
+        "total": len(found),
+        "left_out": peers["left_out"],
+        "mesh": peers["mesh"],
+    }

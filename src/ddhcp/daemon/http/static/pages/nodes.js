@@ -6,13 +6,21 @@ import { count, duration, nodeName, plain } from "../format.js";
 import { Empty, Loading, Panel, Pill, SortHeadings } from "../parts.js";
 import { Remedy } from "../remedies.js";
 import { href, setQuery } from "../route.js";
-import { html, useState } from "../view.js";
+import { html, shared, useLayoutEffect, useState } from "../view.js";
 
 const FIRST_ROWS = 8;
 const PAGE = 100;
 const MAX_ROWS = 1000;
 const COLUMNS = [["Node", "name"], ["State", "state"], ["Devices", "devices"], ["Pool", "pool"], ["Last contact", "seen"]];
 const LEVELS = { heard: "ok", missing: "warning" };
+
+const counted = shared(null); // the "mesh" object that came with the table on display
+
+// Returns the count of nodes that agrees with the table. That of the status, `mesh`, may be seconds older or newer.
+export function useNodeCount(mesh) {
+  const ofTable = counted.use();
+  return mesh && (ofTable ?? mesh);
+}
 
 function percent(share) {
   if (share === null) return "–";
@@ -45,6 +53,10 @@ function Row({ node, hasDetails }) {
 }
 
 function Table({ loaded, query: { sort = "state", descending }, hasDetails }) {
+  useLayoutEffect(() => {
+    counted.set(loaded.data?.mesh);
+    return () => counted.set(null);
+  }, [loaded.data]);
   return html`
     <${Loading} ...${loaded} />
     ${loaded.data?.total > 0 && html`

@@ -8,7 +8,7 @@ import { Problem } from "../remedies.js";
 import { href } from "../route.js";
 import { Sparkline } from "../sparkline.js";
 import { html, shared, useEffect } from "../view.js";
-import { FirstNodes } from "./nodes.js";
+import { FirstNodes, useNodeCount } from "./nodes.js";
 import { leaseCounts } from "./servers.js";
 import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
 
@@ -91,6 +91,7 @@ export function Overview({ query }) {
   const networks = subnets.map(({ network }) => network);
   const silent = { devices: { text: "This server is not responding." }, failover: { headline: "Unknown" } };
   const { devices = { text: "…" }, failover = {}, stop, mesh } = current.error ? silent : current.data ?? {};
+  const heard = useNodeCount(mesh);
   const problems = current.data?.attention ?? [];
   const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
   const findings = isOutdated ? [] : further;
@@ -104,7 +105,7 @@ export function Overview({ query }) {
     <//>
     <section class="panel service" data-level=${devices.level} aria-label="Service">
       <p id="service" role="status">${plain(devices.text)}</p>
-      ${mesh && html`<p id="mesh" role="status" data-level=${mesh.missing.length ? "warning" : "ok"}>${plain(mesh.text)}</p>`}
+      ${heard && html`<p id="mesh" role="status" data-level=${heard.missing.length ? "warning" : "ok"}>${plain(heard.text)}</p>`}
     </section>
     <section class="panel verdict" data-level=${failover.level} aria-label="Redundancy">
       <p id="verdict" role="status">${failover.headline}</p>

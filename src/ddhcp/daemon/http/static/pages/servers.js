@@ -6,7 +6,7 @@ import { Empty, Head, Loading, Panel, Pill, Prose } from "../parts.js";
 import { Remedy } from "../remedies.js";
 import { useMayChange } from "../session.js";
 import { html } from "../view.js";
-import { AllNodes } from "./nodes.js";
+import { AllNodes, useNodeCount } from "./nodes.js";
 
 export const TABS = [["servers", "Servers"], ["blocks", "Blocks"], ["events", "Events"]];
 const MAX_SHOWN = 200;
@@ -89,9 +89,10 @@ function ServerList({ data }) {
 
 export function Servers({ query }) {
   const { data, error } = status.use();
+  const heard = useNodeCount(data?.mesh);
   const hasList = data && (!data.mesh || data.redundancy.peers.some((peer) => peer.partner));
   return html`
-    <${Head} title="Servers" note=${data?.mesh && plain(data.mesh.text)} tabs=${TABS} />
+    <${Head} title="Servers" note=${heard && plain(heard.text)} tabs=${TABS} />
     ${!data && html`<${Loading} error=${error} />`}
     ${hasList && html`<${ServerList} data=${data} />`}
     ${data?.mesh && html`<${AllNodes} query=${query} />`}
