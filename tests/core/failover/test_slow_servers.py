@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
+from itertools import cycle
 
 import pytest
 
+from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.runtime.starvation import Starvation
 from support.ailing_swarm import AilingLan, AilingMesh
@@ -42,6 +44,73 @@ def test_newcomers_get_the_free_addresses_of_a_sick_partner(fault, sick):
     FAULTS[fault](lan.machines[sick])
     assert longest_wait_s(lan.come(45, gap_s=3, then_s=70)) < 70
     assert lan.losses() == 0
+
+
+def answers_late(lan, number):
+    """Return whether a server delays all the devices that reach only this server, which must still serve them."""
+    devices = lan.come(6, at=number, then_s=2)
+    assert longest_wait_s(devices) < 3, "before any retransmission"
+    return min(device.waited_s for device in devices) > 1
+
+
+def lose_server_messages(lan):
+    """Drop every third message between the servers, and none of the devices."""
+    losses = cycle([True, False, False])
+    lan.cut = lambda _sender, _receiver: next(losses)
+    lan.run_for(20)
+
+
+def miss_a_discover(lan, number):
+    """Let a server hear only the REQUEST with which a new device selects the partner."""
+    (device,) = lan.come(1, at=1 - number, gap_s=0, then_s=0)
+    device.servers = [0, 1]
+    lan.run_for(3)
+
+
+@pytest.mark.parametrize("sick", [0, 1])
+def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick):
+    lan = AilingLan(2, pool=Pool(0x0A000080, 25, 4), spare_leases=56)
+    lan.machines[sick].loss = 0.5
+    lan.come(15, then_s=200)  # the server notices its loss, and remembers it through a quiet time
+    assert longest_wait_s(lan.come(30, then_s=3)) < 3, "before any retransmission"
+
+
+@pytest.mark.parametrize("suspects", [(0,), (0, 1)])
+def test_a_server_that_missed_a_discover_answers_late_until_the_loss_ends(suspects):
+    lan = AilingLan(2)
+    lose_server_messages(lan)
+    for number in suspects:
+        miss_a_discover(lan, number)
+    assert tuple(number for number in (0, 1) if answers_late(lan, number)) == suspects
+    lan.cut = lambda _sender, _receiver: False
+    lan.run_for(65)
+    assert not answers_late(lan, 0)
+
+
+def test_a_server_that_missed_a_discover_does_not_wait_for_a_dead_partner():
+    lan = AilingLan(2)
+    lose_server_messages(lan)
+    miss_a_discover(lan, 0)
+    lan.stopped.add(1)
+    lan.run_for(30)
+    assert not answers_late(lan, 0)
+
+
+def test_a_missed_discover_counts_only_during_loss_between_the_servers():
+    lan = AilingLan(2)
+    miss_a_discover(lan, 0)
+    assert not answers_late(lan, 0)
+    lose_server_messages(lan)
+    assert not answers_late(lan, 0)
+
+
+def test_a_repeated_request_is_no_missed_discover():
+    lan = AilingLan(2)
+    lose_server_messages(lan)
+    (device,) = lan.come(1, gap_s=0, then_s=0)
+    device.servers = [0, 0, 1, 1]
+    lan.run_for(3)
+    assert not any(answers_late(lan, number) for number in (0, 1))
 
 
 def test_a_slow_server_seems_dead_until_its_disk_recovers():

@@ -32,7 +32,7 @@ from ...identity.peer import Peer
 from ...membership.failure_detection import SLOT_ALONE, is_own_slot
 from ...pool import FIRST_SLOT, dotted
 from ...state.component import Component, State
-from ...state.decision_log import MAX_NAME_BYTES
+from ...state.decision_log import DISCOVERED_WITHIN_S, MAX_NAME_BYTES
 from ...state.internal_events import OtherServerChosen, UnknownPartnerServes
 from ...state.lease import OFFERED
 from ..replies4 import Exchange4
@@ -70,6 +70,7 @@ class _LinkPeer:
     """A peer that serves clients on the local ``links``, and has ``addresses`` on its own client links.
 
     ``compared``: this node's and the peer's hash of the options, as they were when last compared.
+    ``heard_alone_at``: when a client last selected this partner after a DISCOVER that this node did not receive.
     """
 
     peer: Peer
@@ -77,6 +78,7 @@ class _LinkPeer:
     links: set[str] = field(default_factory=set)
     compared: tuple[bytes, bytes] = (b"", b"")
     misses: _Misses = field(default_factory=_Misses)
+    heard_alone_at: float = -math.inf
 
 
 class _DeferredMessage:
@@ -192,13 +194,25 @@ class LoadBalancer(Component):
         if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
             misses = _Misses()
         delay_s = DEFER_S
-        if self._context.is_slow and self._has_quicker_peer(now):  # that peer may first wait for this node
+        is_impaired = self._context.is_slow or self._loses_packets(now)
+        if is_impaired and self._has_quicker_peer(now):  # that peer may first wait for this node
             misses = _Misses()
             delay_s = 2 * DEFER_S
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
         self._deferred[key] = _DeferredMessage(exchange, now + delay_s, misses)
         return True
+
+    def _loses_packets(self, now: float) -> bool:
+        """Return whether the path to a partner is lossy, and this node's own link seems to be the cause.
+
+        Both partners see the loss between them, but only the one with the bad link misses DISCOVERs that the other
+        answers. A client's bad radio link hides a DISCOVER from both.
+        """
+        for server in self._link_peers.values():
+            if now < server.peer.lossy_until and server.heard_alone_at >= server.peer.lossy_since:
+                return True
+        return False
 
     def _has_quicker_peer(self, now: float) -> bool:
         """Return whether another server runs and is not slow."""
@@ -283,6 +297,8 @@ class LoadBalancer(Component):
             waiting.misses.count = 0
         selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
+            if waiting is None and server.peer.partner_address and not self._has_heard(exchange, now):
+                server.heard_alone_at = now
             if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
             else:
@@ -291,6 +307,11 @@ class LoadBalancer(Component):
         if not selected:
             has_discovered = waiting is not None or self._awaits_offer(exchange, now)
             self._report_unknown(exchange, server_id, has_discovered)
+
+    def _has_heard(self, exchange: Exchange4, now: float) -> bool:
+        """Return whether this node has recently handled any message of the client, which may repeat its REQUEST."""
+        latest = self._decisions.latest(exchange.chaddr)
+        return (latest is not None and now <= latest.at + DISCOVERED_WITHIN_S) or self._awaits_offer(exchange, now)
 
     def _awaits_offer(self, exchange: Exchange4, now: float) -> bool:
         """Return whether this node has recently handled a DISCOVER of the client."""
