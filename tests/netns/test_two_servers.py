@@ -215,6 +215,6 @@ def test_leases_imported_on_one_server_are_honoured_by_both(lan: Lan, tmp_path: 
 @pytest.mark.slow
 def test_both_servers_log_an_option_mismatch(lan: Lan) -> None:
     lan.start(0, *QUICK, "-o", "router=10.0.0.1")
-    lan.start(1, *QUICK, "-o", "router=10.0.0.2")
+    lan.start(1, *QUICK, "-o", "router=10.0.0.9")  # if each named itself, the servers would be gateways
     for node in lan.mesh.nodes.values():
         wait_until(lambda node=node: "peer-options-differ" in node.read_log(), PATIENCE_S, "the warning")  # type: ignore[misc]

@@ -32,6 +32,7 @@ class JudgedLan(VirtualLan):
         self.lost_s = 0  # the longest dynamic lease that a lost server could grant
         self.down_at = {}  # by lost server: until when it may have served, for all that the others know
         self.undeclared = set()
+        self.uncopied_until = 0  # after a second loss, no survivor need know which addresses have the earlier leases
         super().__init__(servers, **settings)
 
     def _note_ack(self, message):
@@ -48,6 +49,8 @@ class JudgedLan(VirtualLan):
         self.lost_s = max(self.lost_s, longest_dynamic_s(config))
         for host in config.policy.reservations:
             self.granted_s[host.address] = max(self.granted_s[host.address], host.profile.lease_time_s or 0)
+        if self.down_at.keys() - {server}:
+            self.uncopied_until = max(self.ends.values())
         self.undeclared.add(server)
         self._start_timers()
 
@@ -86,7 +89,7 @@ class JudgedLan(VirtualLan):
         down_at = max(self.down_at.values(), default=0)
         unknown_end_at = down_at + with_margin(max(self.lost_s, self.granted_s[address]))
         present_s = max(longest_dynamic_s(self.nodes[server].config) for server in self.running())
-        return max(unknown_end_at, self.ends[address]) + present_s
+        return max(unknown_end_at, self.uncopied_until, self.ends[address]) + present_s
 
     def withheld_too_long(self):
         """Let the waits for lost servers pass, fill the pool, and return the addresses that no device got."""
