@@ -122,6 +122,17 @@ def test_first_use_times_survive_a_restart(version_0_2: bool) -> None:
     assert labels(table) == {9: "printer"}
 
 
+@pytest.mark.parametrize(("identifier", "holders"), [(b"", [9, 9, 9]), (b"\xffIAID\xaa\xbb", [2, 9, 2])])
+def test_renewals_move_a_name_only_among_one_hosts_leases(identifier: bytes, holders: list[int]) -> None:
+    table = NameTable(FirstUseTimes())
+    leases = [NamedLease(2, "phone", STRANGER, identifier), NamedLease(9, "phone", PRINTER, identifier)]
+    for lease in leases:
+        table.put(lease, "", 1)
+    for turn, holder in enumerate(holders):
+        table.put(replace(leases[turn % 2], renewed_at=10 + turn), "", 10 + turn)
+        assert labels(table) == {holder: "phone"}
+
+
 def test_a_machine_is_recognised_by_its_duid() -> None:
     table = NameTable(FirstUseTimes("laptop 0200000000c1 aabb\n"))
     table.put(NamedLease(3, "laptop", STRANGER), "", 2)

@@ -39,7 +39,7 @@ _MEANINGS = {
     STOPPED.name: "It was shut down cleanly; this server serves all clients.",
     DOWN.name: "It counts as off; this server takes over its free addresses, and after a lease time the expired ones.",
     UNCONFIRMED: "This server has not reached it since returning; stored leases are renewed.",
-    RECOVERING: "One of the two lost lease records; new clients get only the other's free addresses, if it has any.",
+    RECOVERING: "One of the two lost lease records, so the free addresses that it had are withheld.",
 }
 PHASES = tuple(_MEANINGS)
 _DEMOTED = " Until then this server serves no new client, as its partner may have leased any free address."
@@ -134,7 +134,7 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
     if peer.phase == DOWN.name:
         return "The takeover is"
     if peer.phase == RECOVERING:
-        return "Both serve new clients again"
+        return "Those addresses are usable again"
     if not view.unconfirmed_s:
         return "At the latest, that server is declared down"  # sooner by another server, or where leases are shorter
     # This server is unconfirmed, and waits for the peer. The wait of a recovery may outlast that.

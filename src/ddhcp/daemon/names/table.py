@@ -27,6 +27,8 @@ from .leases import NamedLease, is_stand_in
 from .messages import Presence, PresenceQuery, Ranking
 
 MAX_NAMES = 100_000  # leases with a name chosen by the client
+_Order = tuple[float, bytes, int, int]
+
 SETTLE_S = 10.0  # after an ACK, in which a client checks its new address and does not answer for it (RFC 5227)
 PRESENT_FOR_S = 30.0  # until a holder that answered is probed again
 ABSENT_FOR_S = 300.0  # likewise for one that did not; most clients renew when they return
@@ -66,6 +68,7 @@ class _Candidate:
     arrived_at: float  # when the lease entered this table, on the node's clock
     presence: Presence | None = None  # the latest probe's result
     is_refusal_reported: bool = False
+    host: bytes = b""  # the same for all leases of one host that want this name
 
     def is_sibling(self, other: _Candidate) -> bool:
         """Return whether another lease with this name is the same host's, for another kind of address.
@@ -97,14 +100,18 @@ class _Candidate:
         result = self.presence
         return max(self.lease.renewed_at, result.probed_at if result is not None and result.is_present else -math.inf)
 
-    def seniority(self) -> tuple[float, int, int]:
-        """Return a sort key, lowest first: a reservation, then the earliest first use, then the latest renewal."""
-        first_use = -1 if self.lease.is_configured else self.first_seen_ms
-        return first_use, -self.renewed_at_s, self.lease.address
+    def seniority(self) -> _Order:
+        """Return a sort key, lowest first: a reservation, then the earliest first use, then the latest renewal.
 
-    def precedence(self) -> tuple[float, int, int]:
+        A renewal decides only among one host's leases, or two clients that came together would swap the name for ever.
+        """
+        if self.lease.is_configured:
+            return -1, b"", -self.renewed_at_s, self.lease.address
+        return self.first_seen_ms, self.host, -self.renewed_at_s, self.lease.address
+
+    def precedence(self) -> _Order:
         """Return the sort key that decides who gets the name: as :meth:`seniority`, but an absent client is last."""
-        return (math.inf, -self.renewed_at_s, self.lease.address) if self.is_absent else self.seniority()
+        return (math.inf, b"", -self.renewed_at_s, self.lease.address) if self.is_absent else self.seniority()
 
 
 @dataclass(frozen=True, slots=True)
@@ -279,6 +286,7 @@ class NameTable:
         for each in candidates:  # the leases of one client share its earliest time
             each.first_seen_ms = self._first_use.record(label, _client_key(each.lease), each.first_seen_ms)
         _order_renewals(candidates)
+        _name_hosts(candidates)
         _share_presence(candidates)
         by_domain: dict[str, list[_Candidate]] = {}
         for candidate in sorted(candidates, key=_Candidate.precedence):
@@ -371,6 +379,14 @@ def _order_renewals(candidates: list[_Candidate]) -> None:
         at_s = max(each.observed_at_s, earlier_s + gap_s)
         each.renewed_at_s = max(each.renewed_at_s, at_s)
         previous[lease.mac, lease.reach] = (lease.renewed_at, at_s)
+
+
+def _name_hosts(candidates: list[_Candidate]) -> None:
+    """Give the leases of one host, which share a MAC address or an identifier, the lowest of its MAC addresses."""
+    lowest: dict[str, bytes] = {}
+    for each in sorted(candidates, key=lambda each: each.lease.mac):
+        identifier = _identifier(each.lease)
+        each.host = lowest.setdefault(identifier, each.lease.mac) if identifier else each.lease.mac
 
 
 def _share_presence(candidates: list[_Candidate]) -> None:
