@@ -18,7 +18,7 @@ from ..state.component import Component, State
 from .address_space import AddressSpace
 
 # A HELLO can be lost, so a changed list is repeated after these pauses. The last recurs unless the list is empty.
-REPEATS_S: Final = (5.0, 60.0, 600.0, 3600.0)
+REPEATS_S: Final[tuple[float, ...]] = (5.0, 60.0, 600.0, 3600.0)
 
 
 class NodeAddresses(Component):

@@ -1,6 +1,7 @@
 # A client gets an address.
 outside sh -c 'touch /run/leases6; dhclient -6 -1 -sf /bin/true -lf /run/leases6 -pf /run/dhclient.pid eth0'
 outside grep "iaaddr 2001:db8:1:" /run/leases6
+eventually outside test -s /run/dhclient.pid
 outside sh -c 'kill $(cat /run/dhclient.pid)'
 # Of two routes, the commands list and remove only the one with the daemon's protocol.
 ip link set lan0 up
