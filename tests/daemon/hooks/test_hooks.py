@@ -292,13 +292,13 @@ def test_queued_calls_run_at_shutdown(make_hooks: Callable[[str], Hooks], tmp_pa
 
 
 def test_the_concurrency_limit_rises_at_shutdown(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
-    here = tmp_path / "here"
+    here, children_before = tmp_path / "here", children()
     hooks = make_hooks(f"echo >> {here}; until [ $(wc -l < {here}) -ge {MAX_RUNNING_AT_STOP} ]; do sleep 0.1; done")
     for number in range(MAX_RUNNING_AT_STOP):
         hooks.call(("inform", str(number), "02:00:00:00:00:01"))
     reader, writer = os.pipe()
     hooks.finish(reader, TIMEOUT_S)
-    assert children() == set(), "none waits for others that do not run"
+    assert children() <= children_before, "none waits for others that do not run"
     os.close(reader)
     os.close(writer)
 

@@ -56,12 +56,13 @@ def test_arguments_are_not_interpreted_by_a_shell(tmp_path: Path, log: EventLog)
 
 
 def test_concurrency_is_limited_and_all_hooks_are_reaped(log: EventLog) -> None:
+    children = Path(f"/proc/self/task/{os.getpid()}/children")  # also lists zombies
+    before = set(children.read_text().split())
     hooks = Hooks(parse_command("true"), log)
     for _ in range(MAX_RUNNING * 3):
         hooks.call(("endlearning",))
     assert run_all(hooks) == MAX_RUNNING
-    with pytest.raises(ChildProcessError):
-        os.waitpid(-1, os.WNOHANG)
+    assert set(children.read_text().split()) <= before
 
 
 def test_the_oldest_calls_are_dropped_and_counted(log: EventLog) -> None:
