@@ -112,8 +112,27 @@ def test_the_response_to_another_challenge_proves_nothing() -> None:
     sender.receive(receiver, receiver.sent.pop())
     restarted = Side(b"b", epoch=b"r")
     assert restarted.receive(sender, message) == restarted.receive(sender, sender.sent[0]) == []
-    receiver.receive(sender, message, START + 0.5)  # the second challenge replaces the first
-    assert receiver.receive(sender, sender.sent[0], START + 0.5) == []
+    receiver.receive(sender, message, START + 2.9)  # a second challenge does not prolong the first
+    assert receiver.receive(sender, sender.sent[0], START + 3.1) == []
+    assert not receiver.authenticator.is_trusted(sender.address)
+
+
+@pytest.mark.parametrize(("delay_s", "is_trusted"), [(0.5, True), (1.5, True), (2.0, False)])
+def test_slow_nodes_do_not_multiply_their_challenges(delay_s: float, is_trusted: bool) -> None:
+    """Both nodes send a message in each round, and read the other's datagrams one round later."""
+    one = Side(b"a")
+    other = Side(b"b")
+    for number in range(40):
+        now = START + number * delay_s
+        under_way = [(one, other, one.sent), (other, one, other.sent)]
+        one.sent = []
+        other.sent = []
+        for sender, receiver, datagrams in under_way:
+            for data in datagrams:
+                receiver.receive(sender, data, now)
+            assert len(receiver.sent) <= 3
+            receiver.sent.insert(0, receiver.seal(sender, now))
+    assert one.authenticator.is_trusted(other.address) == other.authenticator.is_trusted(one.address) == is_trusted
 
 
 def test_a_nonce_serves_one_proof() -> None:

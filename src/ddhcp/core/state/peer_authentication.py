@@ -69,7 +69,8 @@ class _Session:
 
     ``epoch``: its verified epoch, or b"". ``proved_at``: the time of its last valid response.
     ``highest``, ``seen``: the highest accepted sequence number, and a bitmap of the window below it.
-    ``ahead_s``: the local clock minus its timestamps. ``nonce``: the outstanding challenge.
+    ``ahead_s``: the local clock minus its timestamps. ``nonces``: the outstanding challenges with their times, the
+    latest last; at most one per ``CHALLENGE_INTERVAL_S`` of ``ANSWER_WITHIN_S``.
     """
 
     epoch: bytes = b""
@@ -77,7 +78,7 @@ class _Session:
     seen: int = 0
     proved_at: float = -math.inf
     ahead_s: float = 0.0
-    nonce: bytes = NO_NONCE
+    nonces: dict[bytes, float] = field(default_factory=dict)
     challenged_at: float = -CHALLENGE_INTERVAL_S
     locator: bytes = b""  # where its latest datagram came from, and challenges go
     buffered: list[_Buffered] = field(default_factory=list)
@@ -207,7 +208,7 @@ class Authenticator:
             self._sealer.begin_epoch(evidence)
         for session in self._sessions.values():
             session.proved_at = LONG_AGO
-            session.nonce = NO_NONCE
+            session.nonces.clear()
             session.challenged_at = -CHALLENGE_INTERVAL_S
 
     # --- sending --------------------------------------------------------------------------------
@@ -334,10 +335,11 @@ class Authenticator:
         challenge = _read_challenge(opened.data)
         if challenge is None:
             return []
-        answers_our_nonce = challenge.answer == session.nonce and session.nonce != NO_NONCE
-        is_proof = answers_our_nonce and now <= session.challenged_at + ANSWER_WITHIN_S
+        is_proof = now <= session.nonces.get(challenge.answer, -math.inf) + ANSWER_WITHIN_S
         if challenge.nonce != NO_NONCE:  # one message can be a response and a challenge at once
-            nonce = NO_NONCE if is_recent or is_proof else self._nonce(session, now)
+            # If a late response led to a new challenge, two slow nodes would challenge each other without end.
+            is_response = challenge.answer != NO_NONCE
+            nonce = NO_NONCE if is_recent or is_response else self._nonce(session, now)
             response = Challenge(nonce=nonce, answer=challenge.nonce, floor=self._floors[0])
             self._send_challenge(response, session, source)
         return self._on_proof(session, source, opened, challenge.floor, now) if is_proof else []
@@ -350,7 +352,7 @@ class Authenticator:
         session.begin(opened.epoch, opened.number, floor)
         session.proved_at = now
         session.ahead_s = now - opened.stamp
-        session.nonce = NO_NONCE
+        session.nonces.clear()
         buffered = session.buffered
         session.buffered = []
         # In an epoch that was known already, the messages have passed the window before they were buffered.
@@ -371,10 +373,11 @@ class Authenticator:
     def _nonce(self, session: _Session, now: float) -> bytes:
         """Return the nonce with which to challenge a peer. A recent one that is unanswered is used again."""
         assert self._sealer is not None
-        if session.nonce == NO_NONCE or now - session.challenged_at >= CHALLENGE_INTERVAL_S:
-            session.nonce = self._sealer.nonce()
+        if not session.nonces or now - session.challenged_at >= CHALLENGE_INTERVAL_S:
+            session.nonces = {nonce: at for nonce, at in session.nonces.items() if now <= at + ANSWER_WITHIN_S}
+            session.nonces[self._sealer.nonce()] = now
             session.challenged_at = now
-        return session.nonce
+        return list(session.nonces)[-1]
 
     def _send_challenge(self, challenge: Challenge, session: _Session, destination: NodeIdentity) -> None:
         assert self._sealer is not None
