@@ -77,7 +77,7 @@ def test_a_subnet_uses_each_key_or_refuses_it(setting: Setting[object], family: 
     if setting.family in (None, family):
         assert policy_of(text) != policy_of(subnet), "read it in settings/policy.py, or declare its family"
     else:
-        with pytest.raises(SettingsError, match=f"has no meaning in an IPv{family} subnet"):
+        with pytest.raises(SettingsError, match=f"{setting.name} has no meaning in an IPv{family} subnet"):
             policy_of(text)
 
 

@@ -220,7 +220,7 @@ def _of_other_family(subnet: Entry) -> Iterator[Problem]:
     elsewhere = f"move it to an {other} [[subnet]]"
     for setting in dhcp.SUBNET.of_family(4 if is_ipv6 else 6):
         if subnet.has(setting):
-            reason = f"has no meaning in an {own} subnet; {_IN_IPV6.get(setting, elsewhere)}"
+            reason = f"{setting.name} has no meaning in an {own} subnet; {_IN_IPV6.get(setting, elsewhere)}"
             yield Problem(reason, (*subnet.place, setting.name))
     if any(code >= IPV6_PART for code in subnet.get(dhcp.OWN_OPTIONS)):
         reason = "has IPv6 servers, unlike this subnet; move them to an IPv6 [[subnet]] or to [options]"
