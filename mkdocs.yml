@@ -75,6 +75,7 @@ nav:
   - Reference:
       - reference/configuration.md
       - reference/options.md
+      - reference/names.md
       - reference/ddhcpctl.md
       - reference/hooks.md
       - reference/events.md

@@ -631,7 +631,7 @@ CHECK_FINDINGS: Final = (
     FindingType(
         "not-checked",
         "Server not checked",
-        "A server has just failed, or is older than version 0.5.",
+        "A server has just failed, or runs an old release.",
         "Repeat the check, or upgrade that server.",
         Impact.NONE,
     ),
