@@ -8,7 +8,7 @@ import pytest
 
 from ddhcp.sim.evaluation import projection
 from ddhcp.sim.evaluation.document import END, MARK, fill_readme, page
-from ddhcp.sim.evaluation.duplicates import NO_SPLIT, OWNED_BLOCK, UNUSED_BLOCK
+from ddhcp.sim.evaluation.duplicates import FORGOTTEN_BLOCK, NO_SPLIT, OWNED_BLOCK, UNUSED_BLOCK
 from ddhcp.sim.evaluation.lived_in import service_figures
 from ddhcp.sim.evaluation.measurement import Grid, Measurement, measure
 from ddhcp.sim.evaluation.mesh import Mesh, Run
@@ -47,6 +47,18 @@ def test_the_judge_does_not_excuse_a_duplicate_after_all_timers_have_run_out() -
     assert figures[OWNED_BLOCK] > 0
     assert figures[UNUSED_BLOCK] > 0
     assert figures[NO_SPLIT] == 0
+
+
+@pytest.mark.parametrize("has_key", [False, True])
+def test_the_judge_sees_which_blocks_a_node_takes_after_a_reboot_on_an_island(has_key: bool) -> None:
+    mesh = Mesh(Run("ours", 2, clients=11, has_key=has_key), pool_prefix_len=28)
+    mesh.start()
+    mesh.split([0], 1000)
+    mesh.boot_diskless(0)
+    mesh.populate()
+    figures = service_figures(mesh)
+    assert figures[FORGOTTEN_BLOCK] > 0
+    assert figures[OWNED_BLOCK] == figures[NO_SPLIT] == 0
 
 
 @pytest.mark.parametrize(("kind", "harmed"), [("ours", 0), ("classic", 4)])

@@ -31,7 +31,9 @@ from ..swarm import (
     DecodeError,
     Extension,
     decode,
+    is_sealed,
     read_extension,
+    unverified_content,
 )
 from ..swarm.constants import WIDE
 from .addresses import as_text, is_ipv6, leasable, table_key
@@ -158,14 +160,15 @@ class Observer:
     def swarm_sent(self, number: int, data: bytes, receiver: bytes | None, rate: float) -> None:
         """Record a unicast, or a multicast if ``receiver`` is None. ``rate`` is the sender's clock rate."""
         self.trace.add(number, data)
+        for on_sent in self.on_sent:
+            on_sent(number, data, receiver)
+        data = unsealed(data)
         command = _command_of(data)
         name = _COMMAND_NAMES.get(command) or f"EXTENSION-{command}"
         self.sent[name] = self.sent.get(name, 0) + 1
         if self.trace.is_text:
             to = "*" if receiver is None else describe(receiver)
             self.trace.log(f"n{number} > {to} {name} {self._describe(command, data)}")
-        for on_sent in self.on_sent:
-            on_sent(number, data, receiver)
         if receiver is not None:
             for on_unicast in self.on_unicast:
                 on_unicast(number, receiver)
@@ -182,6 +185,7 @@ class Observer:
 
     def swarm_lost(self, number: int, data: bytes, rate: float) -> None:
         """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
+        data = unsealed(data)
         if data[_SWARM_NAME] == self._swarm and _command_of(data) == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate, was_sent=False)
 
@@ -293,6 +297,11 @@ class Observer:
         if record is None:
             return [f"block {index}: never claimed"]
         return [f"block {index}: {at:.1f} n{number} claims {timeout_s} s" for at, number, timeout_s in record.history]
+
+
+def unsealed(data: bytes) -> bytes:
+    """Return a datagram as a node without a key would have sent it."""
+    return unverified_content(data) if is_sealed(data) else data
 
 
 def _command_of(data: bytes) -> int:

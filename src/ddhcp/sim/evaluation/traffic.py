@@ -7,12 +7,11 @@ from dataclasses import dataclass, field
 
 from ...swarm import constants
 from ...swarm.identity import is_enveloped, open_envelope
+from ..observer import unsealed
 
 FRAME_OVERHEAD = 62  # the Ethernet, IPv6 and UDP headers
 MULTICAST = " multicast"  # follows the name of a message type
-# The offset of the message type in a datagram, and in an authenticated ("sealed") datagram.
-_COMMAND_AT = 14
-_SEALED_COMMAND_AT = 54
+_COMMAND_AT = 14  # the offset of the message type in a datagram
 _COMMANDS = (
     "UPDATECLAIM INQUIRE RENEWLEASE LEASEACK LEASENAK RELEASE HELLO LOOKUP FOUND LOCATE REDIRECT SURRENDER "
     "SURRENDER_ACK HEARSAY MEMO SYNC SUBNETS ROSTER CLONE_CHECK CHALLENGE NAMED_RENEWAL"
@@ -65,9 +64,7 @@ def _type_of(data: bytes) -> str:
         return "group test"  # real daemons check with an empty datagram whether multicasts arrive
     if is_enveloped(data):
         data = open_envelope(data)[0]
-    command = data[_COMMAND_AT]
-    if command == constants.SEALED:
-        command = data[_SEALED_COMMAND_AT]
+    command = unsealed(data)[_COMMAND_AT]
     return _NAMES.get(command % constants.WIDE, f"command {command}")
 
 
