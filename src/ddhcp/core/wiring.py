@@ -295,6 +295,7 @@ class Components(State):
             conflicts,
             allocator,
             committer,
+            self.wait_queue,
             wishes,
             replies,
         )

@@ -191,6 +191,18 @@ def test_a_unicast_or_a_message_for_another_server_is_not_answered():
     assert client.renew() == []
 
 
+def test_a_client_that_chooses_another_server_no_longer_waits():
+    lan = server(SMALL)
+    holders = [lan.client(kinds=[NA]) for _ in range(2)]
+    assert all(holder.boot() for holder in holders)
+    client = lan.client(kinds=[NA])
+    client.send(c.SOLICIT)
+    assert lan.nodes[0].inspect.totals().ipv6.waiting == 1
+    client.server_id = b"\0\4" + bytes(16)
+    client.send(c.REQUEST, holders[0].ias)
+    assert lan.nodes[0].inspect.totals().ipv6.waiting == 0
+
+
 def test_a_relay_selects_the_subnet_and_can_be_restricted():
     lan = server(SUBNET, FAR)
     assert address(lan.client(kinds=[NA], relays=relay()).boot()[0]) in FAR.network

@@ -114,6 +114,15 @@ def test_b10_a_waiting_client_is_offered_the_first_freed_address() -> None:
     assert (reply.kind, reply.message.chaddr, reply.address) == (c.OFFER, chaddr_of(2), bound)
 
 
+def test_a_client_that_chooses_another_server_no_longer_waits() -> None:
+    segment = Segment(UNPROBED, pool=Pool(POOL.prefix, 30, 4))
+    bound = segment.lease(1)
+    segment.send(discover(2), wait_s=0)
+    segment.send(say(c.REQUEST, 2, o50=address("10.0.0.77"), o54=address("10.0.0.99")), wait_s=0)
+    assert segment.node.inspect.totals().clients_waiting == 0
+    assert segment.send(say(c.RELEASE, 1, ciaddr=bound)) == []
+
+
 def test_many_discovers_of_one_client_take_one_address() -> None:
     """[ManyDiscovers]"""
     segment = Segment()

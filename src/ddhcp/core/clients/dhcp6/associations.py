@@ -536,8 +536,9 @@ class Associations(Component):
             requested = slot_of(named[0].address, named[0].length) if named else None
             if requested is not None and (lease is None or lease.state not in HELD):
                 self.holders.count(transaction, association, requested)
-            if lease is not None:
-                exchange = self._exchange(transaction, association, "REQUEST", self._slots.pool_at(lease.address), None)
+            pool = self._slots.pool_at(lease.address if lease is not None else requested or NO_ADDRESS)
+            if lease is not None or pool in transaction.client.pools[association.group]:
+                exchange = self._exchange(transaction, association, "REQUEST", pool, None)
                 exchange.requested = requested
                 self._requests.on_other_server_chosen(exchange)
             self._decisions.note(association.chaddr, now, "REQUEST", "ignored", "other-server-chosen")

@@ -42,6 +42,7 @@ from ...state.relation import SAME_CLIENT, may_be_guest
 from ..admission.gate import Admission
 from ..allocation.allocator import Allocator
 from ..allocation.commit import LeaseCommitter
+from ..allocation.wait_queue import WaitQueue
 from ..allocation.wished_blocks import WishedBlocks
 from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
@@ -80,6 +81,7 @@ class RequestHandler(Component):
         conflicts: ConflictDetector,
         allocator: Allocator,
         committer: LeaseCommitter,
+        wait_queue: WaitQueue,
         wishes: WishedBlocks,
         replies: ReplySender,
     ) -> None:
@@ -97,6 +99,7 @@ class RequestHandler(Component):
         self._conflicts = conflicts
         self._allocator = allocator
         self._committer = committer
+        self._wait_queue = wait_queue
         self._wishes = wishes
         self._replies = replies
         self._move_rate = RateLimiter(1 / MOVED_EVERY_S, 2)
@@ -104,7 +107,8 @@ class RequestHandler(Component):
     # --- 1. which server and which address the client means -----------------------------------------
 
     def on_other_server_chosen(self, exchange: Exchange) -> None:
-        """Free the address that was offered to a client which has chosen another server."""
+        """When a client has chosen another server, end its wait here, and free the address that was offered to it."""
+        self._wait_queue.remove(exchange)
         if not self._is_lent(exchange):
             self._committer.withdraw_offer(exchange)
 
