@@ -154,7 +154,7 @@ class Components(State):
         learning = self.learning = Learning(self, discovery, sync)
         persisted_claims = self.persisted_claims = PersistedClaims(self)
         detector = self.detector = FailureDetector(self, standing, partners)
-        self.persisted_peers = PersistedPeers(self, partners, detector)
+        self.persisted_peers = PersistedPeers(self, partners, detector, persisted_claims)
         self.peer_log = PeerLog(self)
         self.foreign_servers = ForeignServers(self, learning)
         self.rivals = Rivals(self, discovery, learning, self.foreign_servers)
@@ -227,7 +227,7 @@ class Components(State):
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
         )
         self.giving_way = GivingWay(self, discovery, self.absences, self.supervisor, self.join_swarm)
-        lowered_terms = LoweredTerms(self, channels, publisher)
+        self.lowered_terms = LoweredTerms(self, channels, publisher)
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
         self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, partners, discovery, detector, self.persisted_peers, channels)
@@ -322,9 +322,10 @@ class Components(State):
             lambda: not context.stopping, self.other_sizes, self.identity, self.absences, roster, ack_gate, detector,
             self.giving_way,
             balancer, discovery, self.subnet_exchange, self.foreign_servers, self.rivals, self.first_contact,
-            directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
-            termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
-            while_linked, self.peer_log, Step(lowered_terms.run), Step(self.settle), Step(self.ensure_supply),
+            directory, lookup.pending, borrowing.pending, release_forwarding.pending,
+            termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, while_linked,
+            self.peer_log, self.lowered_terms, self.persisted_peers, persisted_claims,
+            Step(self.settle), Step(self.ensure_supply),
             self.usage, self.configuration_delay,
         )  # fmt: skip
         self.schedule = Schedule(
@@ -357,6 +358,7 @@ class Components(State):
         self.node_addresses.refresh(now)
         if self.context.served:
             self.times.note_serving(now)
+            self.lowered_terms.review(now)
         for peer in self.times.mesh.awaited():
             self.channels.probe(peer, now)
 
@@ -487,6 +489,8 @@ class Components(State):
             self.ledger.note_changed()  # the ledger is stored only once there is a partner
         self.ledger.needs_review = True
         self.persisted_peers.changed(peer, now)
+        if peer.is_down:
+            self.orphans.limit_estimates(peer, now)
         self.detector.watch(now)
         self.absences.review(now)
         self.supervisor.on_peer_changed(peer, now)

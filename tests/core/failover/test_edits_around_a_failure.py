@@ -48,9 +48,13 @@ MESH_SEEDS = {
     11: "a dead node misses a lowering, and then a raise",
     15: "a raise follows a lost disk",
     24: "a retired node's claim is restored",
+    115: "a node crashes seconds after an undone year",
     139: "a block is released while a node that has stored its claim is off",
+    153: "a retired node's claim is relayed back and forth",
     159: "a replica is told of peer-down before it has noticed the failure",
     175: "a relayed claim expires after an undone year",
+    1006: "a returning node has stored the claim of a node that is down",
+    1064: "the owner of a stored claim returns without its store",
 }
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from support.mesh_edits import SHORT_S, SIZE, fill, lived_in, reload, renew
 from support.virtual_mesh import MESH, VirtualMesh
@@ -66,6 +66,24 @@ def test_a_lease_in_a_spare_block_survives_a_split_and_a_power_cut(island):
         mesh.reboot(node, 0, is_clean=False, has_disk=False)
     mesh.live(min(2 * LEAD_S, int(device.expires_at - mesh.now) - 70))
     assert fill(mesh)
+    assert device.address not in mesh.held().values()
+
+
+def test_a_spare_block_waits_for_the_terms_of_an_owner_that_missed_a_lowering():
+    mesh = VirtualMesh(3, replace(HOURLY, lead_time_s=1500))
+    mesh.split(1)
+    mesh.live(110)
+    reload(mesh, [0, 2], lease_time_s=SHORT_S)
+    mesh.live(60)
+    (device,) = mesh.arrive(1)
+    mesh.live(5)
+    mesh.devices.clear()  # the device sleeps
+    mesh.split()
+    mesh.nodes[1] = Node(replace(mesh.nodes[1].config, lease_time_s=SHORT_S), mesh.rng)
+    mesh.reboot(1, 0, is_clean=False, has_disk=False)
+    mesh.live(3 * SHORT_S)
+    assert fill(mesh)
+    assert mesh.now < device.expires_at
     assert device.address not in mesh.held().values()
 
 

@@ -133,7 +133,7 @@ class PeerDispatcher(Component):
             context.tally.claims_received += 1
             claims = _aged(message.claims, int(waited_s))
             if not peer.refreshes:
-                self._components.orphans.on_first_announcement(peer, now)
+                self._components.orphans.limit_estimates(peer, now)
             self._components.activity.on_announcement(peer, claims, waited_s, now)
             self._components.peer_claims.on_update_claim(peer, claims, now)
             self._components.discovery.identify(peer, now)

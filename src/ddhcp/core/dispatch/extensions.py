@@ -115,6 +115,7 @@ class ExtensionDispatcher:
         if not peer.is_ddhcp:
             return
         components.subnet_exchange.on_hello(message, peer, now)
+        components.lowered_terms.review(now)
         if message.owns_nothing:
             components.activity.on_keepalive(peer, now)
         components.load_balancer.on_hello(peer, message.served)
@@ -137,6 +138,7 @@ class ExtensionDispatcher:
         if message.usage:
             components.usage.on_report(message, peer)
         components.subnet_exchange.on_message(message, peer, now)
+        components.lowered_terms.review(now)
         if peer.is_ddhcp and description_before != _description(peer):
             components.detector.on_subnets(peer, now)
             components.supervisor.on_candidate(peer, now)

@@ -9,6 +9,8 @@ unknown leases. Once the partner has all the longer leases, the old term is *set
 
 from __future__ import annotations
 
+import math
+
 from ..bindings.record_publisher import Publisher
 from ..compat.capabilities import keeps_mesh_terms, tells_terms
 from ..identity.peer import Peer
@@ -20,24 +22,32 @@ from ..state.terms import LONGEST, Seconds
 
 
 class LoweredTerms(Component):
-    """Sends the partners the leases that outlast the new terms, and then marks the old terms as settled.
-
-    No timer is needed: each step follows an acknowledgement or a HELLO, after which the node wakes up anyway.
-    """
+    """Sends the partners the leases that outlast the new terms, and then marks the old terms as settled."""
 
     def __init__(self, state: State, channels: Channels, publisher: Publisher) -> None:
         super().__init__(state)
         self._channels = channels
         self._publisher = publisher
         self._sent_under: Seconds | None = None  # the terms that were in use when the longer leases were last sent
+        self._due_at = math.inf
+
+    def review(self, now: float) -> None:
+        """Wake up for the next step, because this node's or a peer's lease times may have changed."""
+        if self._times.assumes_former:
+            self._due_at = now
+
+    def deadline(self) -> float:
+        """Return when a review is due. After an acknowledgement, the node wakes up anyway."""
+        return self._due_at
 
     def run(self, now: float) -> None:
-        """Take the next step, if a term has been lowered."""
+        """Take the next steps, if a term has been lowered."""
+        self._due_at = math.inf
         self._times.review_longer_terms()
         terms = self._ledger.own.terms
         if terms.former and not terms.is_settled():
             self._settle(now)
-        elif self._times.assumes_former and self._context.served:
+        if self._times.assumes_former and self._context.served and terms.is_settled():
             # This node still allows for the old terms at peers that tell none.
             have_all_lowered = all(self._has_lowered(channel.peer, now) for channel in self._channels.all())
             if have_all_lowered:

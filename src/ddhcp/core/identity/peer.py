@@ -91,6 +91,8 @@ class Peer:
 
     # Its lease times if it sends no ledger, state/mesh_terms.py: this node's own when it was last heard. Stored.
     terms: dict[int, int] = field(default_factory=dict)
+    # The higher ones that it had until it was heard again, as in ``Terms.former``; only up to the lead time.
+    former_terms: dict[int, tuple[int, float]] = field(default_factory=dict)
 
     # Whether it answers, membership/failure_detection.py. None of these frees an address.
     is_unreachable: bool = False  # it does not acknowledge; reset, to try again, after this node's own absence

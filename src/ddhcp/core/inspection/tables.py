@@ -482,7 +482,7 @@ class Inspection(Component):
     def blocks_by_peer(self) -> Counter[NodeIdentity]:
         """Count the IPv4 blocks that each peer claims. With IPv6, this takes time for each known block."""
         if not self.slots.is_in_use:
-            return Counter(self._table.claims_of)
+            return Counter({node: len(blocks) for node, blocks in self._table.claims_of.items()})
         claimed = (block for block in self._table.known.values() if block.state is BlockState.CLAIMED)
         return Counter(block.owner_address for block in claimed if not self.slots.is_slot_block(block.index))
 

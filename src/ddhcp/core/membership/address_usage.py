@@ -21,7 +21,7 @@ from ...swarm.wide import per_message
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
-from ..state.blocks import Block, BlockState
+from ..state.blocks import Block
 from ..state.claim_lifetime import signals_leases
 from ..state.component import Component, State
 from ..state.lease import is_taken
@@ -113,7 +113,7 @@ class AddressUsage(Component):
         """Compute the caps of the peers that have lost blocks since their report, or whose cap is outdated."""
         caps: dict[NodeIdentity, dict[ScopeNumber, int]] = {}
         for node, reported in list(self._reported_blocks.items()):
-            blocks = self._table.claims_of.get(node, 0)
+            blocks = len(self._table.claims_of.get(node, {}))
             if blocks < reported or (node in self._caps and blocks != reported):
                 caps[node] = {}
             self._reported_blocks[node] = blocks
@@ -144,15 +144,14 @@ class AddressUsage(Component):
             if not sends_reports and not self._replica_sets.shared_with(node):
                 unreporting.add(node)
         if self._plan.scope_count == 1:
-            self._unreported[HOME_SCOPE] = sum(claims[node] for node in unreporting) * pool.block_size
-        elif unreporting:
-            for index, block in self._table.known.items():
-                if block.state is BlockState.CLAIMED and block.owner_address in unreporting:
-                    first = pool.first_address(index)
-                    for scope in self._plan.scopes_in(index):
-                        for low, high in self._plan.dynamic_spans(scope):
-                            overlap = min(high + 1, first + pool.block_size) - max(low, first)
-                            self._add(self._unreported, Address(low), max(0, overlap))
+            self._unreported[HOME_SCOPE] = sum(len(claims[node]) for node in unreporting) * pool.block_size
+            return
+        for index in [index for node in unreporting for index in claims[node]]:
+            first = pool.first_address(index)
+            for scope in self._plan.scopes_in(index):
+                for low, high in self._plan.dynamic_spans(scope):
+                    overlap = min(high + 1, first + pool.block_size) - max(low, first)
+                    self._add(self._unreported, Address(low), max(0, overlap))
 
     def _add(self, counts: dict[ScopeNumber, int], address: Address, count: int) -> None:
         scope = self._plan.scope_at(address)
@@ -164,7 +163,7 @@ class AddressUsage(Component):
         if self._context.authenticator.is_unauthenticated(peer.address):
             return
         report = self._reports.setdefault(peer.address, {})
-        self._reported_blocks[peer.address] = self._table.claims_of.get(peer.address, 0)
+        self._reported_blocks[peer.address] = len(self._table.claims_of.get(peer.address, {}))
         self._caps.pop(peer.address, None)
         self._report_size -= len(report)
         if message.total:

@@ -74,7 +74,7 @@ class PersistedClaims(Component):
         """Schedule a write if the persisted row no longer matches a peer's claim of ``block``."""
         stored_owner, stored_until = self._rows.get(block.index, (b"", LONG_AGO))
         slack_s = self._slack_s(block)
-        is_too_long = stored_until > block.expires_at + MAX_SLACK * slack_s and not block.is_relayed
+        is_too_long = self._is_too_long(block)
         has_slack_left = block.expires_at + slack_s / 2 <= stored_until
         if block.owner_address == stored_owner and has_slack_left and not is_too_long:
             return
@@ -83,6 +83,16 @@ class PersistedClaims(Component):
             self._save_by(now + SAVE_AFTER_S)
         elif is_too_long:
             self._save_by(now + self._context.longest_lease_s)
+
+    def shorten(self, owner: NodeIdentity) -> None:
+        """Rewrite a peer's rows whose slack stems from a lease time that was lowered since."""
+        for block in self._table.claimed_by(owner):
+            if self._is_too_long(block):
+                self._save(block.index)
+
+    def _is_too_long(self, block: Block) -> bool:
+        _, stored_until = self._rows.get(block.index, (b"", LONG_AGO))
+        return stored_until > block.expires_at + MAX_SLACK * self._slack_s(block) and not block.is_relayed
 
     def _save_by(self, at: float) -> None:
         self._save_at = min(self._save_at, max(at, self._saved_at + SAVE_PAUSE_S))

@@ -27,7 +27,7 @@ from ..state.component import Component, State
 from ..state.ledger_encoding import read_seconds, write_seconds
 from ..state.mesh_terms import silence_s
 from .failure_detection import FailureDetector
-from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S
+from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S, PersistedClaims
 
 WRITTEN_EVERY = 0.5  # refresh interval, as a fraction of the time for which a silent peer counts as active
 SILENCE_STEPS = 50  # writes of a partner's silence until it is declared down; a crash loses one step
@@ -41,16 +41,17 @@ ABSENT_KEPT_S = 7 * 86400.0
 class PersistedPeers(Component):
     """Writes the known ddhcp peers to the lease store, and restores them at startup."""
 
-    def __init__(self, state: State, partners: Partners, detector: FailureDetector) -> None:
+    def __init__(self, state: State, partners: Partners, detector: FailureDetector, claims: PersistedClaims) -> None:
         super().__init__(state)
         self._partners = partners
         self._detector = detector
+        self._claims = claims
         self._silence_saved_at = self._sequences_saved_at = self._mesh_checked_at = LONG_AGO
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
         self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # by peer: ``_state_of`` at the last write
         self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
         self._silences_s: dict[NodeIdentity, float] = {}  # by peer: the stored silence
-        self._new: dict[NodeIdentity, None] = {}  # the peers that await their first write, or have other terms
+        self._new: dict[NodeIdentity, None] = {}  # the peers that await their first write
         self.absent: dict[NodeIdentity, StoredPeer] = {}  # at most MAX_ROWS
         self._save_new_at = math.inf
         self._saved_at = LONG_AGO
@@ -201,18 +202,14 @@ class PersistedPeers(Component):
         """Schedule a new peer to be persisted, even a stopping one, which may restart beyond a partition."""
         if peer.address in self._rows:
             self.changed(peer, now)
-        else:
-            self._save_soon(peer, now)
-
-    def _save_soon(self, peer: Peer, now: float) -> None:
-        if peer.address not in self._new and self._context.has(Safeguard.CLAIM_MEMORY):
+        elif peer.address not in self._new and self._context.has(Safeguard.CLAIM_MEMORY):
             self._new[peer.address] = None
             self._save_new_at = min(self._save_new_at, max(now + SAVE_AFTER_S, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
         """Do the periodic writes that are due."""
         while self._times.mesh.unsaved:
-            self._save_soon(self._times.mesh.unsaved.pop(), now)
+            self._save_terms(self._times.mesh.unsaved.pop(), now)
         if self._peers.partners:
             self.save_partners(now, step_s=self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
         if now >= self._mesh_checked_at + MESH_CHECK_S:
@@ -222,15 +219,19 @@ class PersistedPeers(Component):
         elif now >= self._save_all_at:
             self._refresh_rows(now)
 
+    def _save_terms(self, peer: Peer, now: float) -> None:
+        """Rewrite the rows whose length follows a peer's terms, so that a crash does not bring higher terms back."""
+        if peer.address in self._rows:
+            until = self._active_until(peer) if peer.is_ddhcp else self._rows[peer.address]
+            self._write(peer, peer.gone_at if peer.is_down else until, now)
+            self._claims.shorten(peer.address)
+
     def _save_new_peers(self, now: float) -> None:
         new = self._new
         self._new = {}
         self._save_new_at = math.inf
         for address in new:
-            if address in self._rows and (peer := self._peers.get(address)) is not None:
-                until = self._active_until(peer) if peer.is_ddhcp else self._rows[address]
-                self._write(peer, peer.gone_at if peer.is_down else until, now)
-            elif len(self._rows) >= MAX_ROWS:
+            if len(self._rows) >= MAX_ROWS:
                 self._context.count("swarm.peers_not_remembered")
             else:
                 self._extend_row(address, now)

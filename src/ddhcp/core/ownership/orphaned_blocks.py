@@ -25,7 +25,7 @@ from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
 from ..policy import LONGEST_GRANT_S
 from ..safeguards import Safeguard
-from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, Block, BlockEvent, BlockState
+from ..state.blocks import DRIFT, MAX_TIMEOUT_S, TRANSIT_S, Block, BlockEvent, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
@@ -89,34 +89,36 @@ class Orphans(Component):
 
     def is_released(self, block: Block) -> bool:
         """Return whether a block that is only known as relayed or overdue is missing from its owner's announcements."""
-        return (block.is_relayed or block.is_overdue) and not self.may_still_own(block)
+        is_omitted = (block.is_relayed or block.is_overdue) and not self.may_still_own(block)
+        return is_omitted and not self.is_forgotten_spare(block)
 
     def leases_end_at(self, block: Block) -> float:
         """Return when the last lease in a peer-owned address block can end.
 
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
-        if 0 < block.slack_s < MAX_TIMEOUT_S and block.owner_address == UNKNOWN_ADDRESS:
-            return block.claim_expires_at  # no owner prolongs the claim, and the relaying node has allowed for leases
-        return min(self._full_leases_end_at(block), self._spare_leases_end_at(block))
+        if 0 < block.slack_s < MAX_TIMEOUT_S:
+            return block.claim_expires_at  # the store or the relaying node has allowed for leases
+        owner = self._peers.get(block.owner_address)
+        if owner is not None and self.is_forgotten_spare(block):
+            return self._times.wait_ends_at(self._times.row_of(owner.address), Loss(owner.restarted_at), block.index)
+        return self._full_leases_end_at(block)
 
-    def _spare_leases_end_at(self, block: Block) -> float:
-        """Return when the last lease can end in a block that was empty before its owner restarted; else infinity.
+    def is_forgotten_spare(self, block: Block) -> bool:
+        """Return whether a block was empty before its owner restarted, and so waits only for the lead time.
 
-        A lease without a replica lasts the lead time, and a replica would have taken the claim over.
+        A lease without a replica lasts no longer, and a replica would have taken the claim over.
         """
         context = self._context
         owner = self._peers.get(block.owner_address)
         if owner is None or owner.restarted_at <= block.announced_at or not keeps_lead_time(owner):
-            return math.inf
+            return False
         if owner.stopped_at > block.announced_at - TRANSIT_S:
-            return math.inf  # a stopping node releases its empty blocks, and its last claims have any length
+            return False  # a stopping node releases its empty blocks, and its last claims have any length
         was_empty = not block.is_relayed and not signals_leases(block.timeout_s, context.config.block_timeout_s)
         if not was_empty or not context.is_replicated or not context.assumes_partition:
-            return math.inf
-        if any(self._may_be_lost_replica(peer, owner, block) for peer in self._peers if peer is not owner):
-            return math.inf
-        return self._times.wait_ends_at(None, Loss(owner.restarted_at), block.index)
+            return False
+        return not any(self._may_be_lost_replica(peer, owner, block) for peer in self._peers if peer is not owner)
 
     @staticmethod
     def _may_be_lost_replica(peer: Peer, owner: Peer, block: Block) -> bool:
@@ -148,8 +150,9 @@ class Orphans(Component):
         owner = self._peers.get(block.owner_address)
         if owner is None or not self._context.assumes_partition or not Peers.may_be_ddhcp(owner, now):
             return 0.0
-        if not self.may_still_own(block) or (owner.claims_at > owner.restarted_at and self.is_forgotten_spare(block)):
-            return 0.0
+        has_announced = owner.claims_at > max(0.0, owner.restarted_at)
+        if not self.may_still_own(block) or (has_announced and (block.slack_s or self.is_forgotten_spare(block))):
+            return 0.0  # the owner has not confirmed the claim
         lease_s = max(self._context.longest_lease_s, self._times.longest_s(block.index))
         claim_lifetime_s = self._context.exclusion_s(self._owners_lease_s(block, lease_s))
         until = Peers.active_until(owner, claim_lifetime_s)
@@ -157,10 +160,6 @@ class Orphans(Component):
             return until
         # ``until`` covers the owner's longest claim, which may be on another block with longer leases.
         return min(until, owner.heard_at + claim_lifetime_s)
-
-    def is_forgotten_spare(self, block: Block) -> bool:
-        """Return whether a block waits only for the lead time after its owner's restart."""
-        return self._spare_leases_end_at(block) < math.inf
 
     def owned_until(self, block: Block, now: float) -> float:
         """Return until when a peer's block may be in use.
@@ -181,20 +180,17 @@ class Orphans(Component):
 
     def on_restarted(self, peer: Peer) -> None:
         """Let a restarted peer's claims of empty blocks end with the lead time, unless the peer repeats them."""
-        if peer.address in self._table.claims_of:
-            for block in self._table.known.values():
-                if block.is_claimed_by(peer.address) and self.is_forgotten_spare(block):
-                    self._table.set_expiry(block, self.leases_end_at(block))
+        for block in self._table.claimed_by(peer.address):
+            if self.is_forgotten_spare(block):
+                self._table.set_expiry(block, self.leases_end_at(block))
 
-    def on_first_announcement(self, peer: Peer, now: float) -> None:
-        """Let a mesh node's stored claims end with their leases, unless its announcement repeats them.
+    def limit_estimates(self, peer: Peer, now: float) -> None:
+        """When a mesh node is first heard or is down, let its stored and relayed claims end with its leases.
 
-        The node may have released such a block while this one was off.
+        Such a claim allows for refreshes that this node has missed. The owner may even have released the block.
         """
-        if peer.address not in self._table.claims_of or not known_terms(peer):
-            return
-        for block in self._table.known.values():
-            if block.is_claimed_by(peer.address) and block.slack_s:
+        for block in self._table.claimed_by(peer.address):
+            if block.slack_s and known_terms(peer):
                 ends_at = self._times.leases_end_at(self._times.row_of(peer.address), block.index, now)
                 if ends_at < block.claim_expires_at:
                     block.claim_expires_at = ends_at

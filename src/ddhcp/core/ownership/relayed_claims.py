@@ -89,8 +89,8 @@ class RelayedClaims(Component):
 
     def _relay_silent_owners(self, peer: Peer, now: float) -> None:
         """Send a new peer the claims of unreachable owners, and its own former claims if it may have lost its store."""
-        # The peer has valid claims, but has announced none since its restart.
-        has_forgotten = peer.claimed_until > now and peer.claims_at < peer.restarted_at
+        # The peer has blocks, but has announced none since its restart.
+        has_forgotten = peer.address in self._table.claims_of and peer.claims_at < peer.restarted_at
         if not has_forgotten and not self._table.counts[BlockState.ORPHAN] and not self._peers.is_any_missing(now):
             return
 

@@ -295,7 +295,7 @@ class BlockTable:
         self.changed: list[BlockIndex] = []  # the blocks whose state or owner has changed, until ``take_changed``
         self.counts = [0] * len(BlockState)
         self.freed: OrderedDict[BlockIndex, None] = OrderedDict()  # previously owned FREE blocks, oldest first
-        self.claims_of: dict[NodeIdentity, int] = {}  # how many blocks are CLAIMED by the node at each address
+        self.claims_of: dict[NodeIdentity, dict[BlockIndex, Block]] = {}  # the CLAIMED blocks, by owner
         # A heap of (expiry, index). A refreshed claim keeps its old entry, which is requeued when it reaches the top.
         self._timeouts: list[tuple[float, BlockIndex]] = []
         self._queued_at: dict[BlockIndex, float] = {}  # by block: the time of its one valid heap entry
@@ -348,12 +348,12 @@ class BlockTable:
         return changed
 
     def set_owner(self, block: Block, node_id: bytes, address: NodeIdentity) -> None:
-        """Set the owner of an address block, and update the claim counts per node."""
-        if block.state is BlockState.CLAIMED:
-            self._count_claim(block.owner_address, -1)
-            self._count_claim(address, 1)
+        """Set the owner of an address block."""
         if block.owner_address != address:
             self.changed.append(block.index)
+            if block.state is BlockState.CLAIMED:
+                self._unlist_claim(block)
+                self.claims_of.setdefault(address, {})[block.index] = block
         block.owner_id = node_id
         block.owner_address = address
 
@@ -381,12 +381,15 @@ class BlockTable:
         block.slack_s = 0.0
         self.set_expiry(block, block.claim_expires_at)
 
-    def _count_claim(self, address: NodeIdentity, change: int) -> None:
-        count = self.claims_of.get(address, 0) + change
-        if count > 0:
-            self.claims_of[address] = count
-        else:
-            self.claims_of.pop(address, None)
+    def claimed_by(self, node: NodeIdentity) -> list[Block]:
+        """Return the blocks that a peer claims."""
+        return list(self.claims_of.get(node, {}).values())
+
+    def _unlist_claim(self, block: Block) -> None:
+        claims = self.claims_of[block.owner_address]
+        del claims[block.index]
+        if not claims:
+            del self.claims_of[block.owner_address]
 
     def set_expiry(self, block: Block, at: float) -> None:
         """Set when a TENTATIVE, CLAIMED, ORPHAN or OURS address block times out."""
@@ -441,7 +444,7 @@ class BlockTable:
             expected = {block.index: block for block in blocks if block.state is state}
             require(indexed == expected, "own and claiming blocks are indexed")
         owners = Counter([block.owner_address for block in blocks if block.state is BlockState.CLAIMED])
-        require(self.claims_of == dict(owners), "claims are counted by owner")
+        require({node: len(x) for node, x in self.claims_of.items()} == dict(owners), "claims are listed by owner")
         in_pool = [index for index in self.known if self.pool.has_block(index)]
         require(len(self.free) == self.pool.block_count - len(in_pool), "every block that is not known is free")
         require(not any(index in self.free for index in in_pool), "no known block is free")
@@ -455,7 +458,7 @@ class BlockTable:
         elif block.state is BlockState.CLAIMING:
             del self.claiming[block.index]
         elif block.state is BlockState.CLAIMED:
-            self._count_claim(block.owner_address, -1)
+            self._unlist_claim(block)
         if block.state is not BlockState.FREE:
             self.counts[block.state] -= 1
 
@@ -475,4 +478,4 @@ class BlockTable:
         elif state is BlockState.CLAIMED:
             block.owner_id = ZERO_ID
             block.owner_address = UNKNOWN_ADDRESS
-            self._count_claim(UNKNOWN_ADDRESS, 1)
+            self.claims_of.setdefault(UNKNOWN_ADDRESS, {})[block.index] = block

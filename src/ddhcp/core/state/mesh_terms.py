@@ -18,7 +18,7 @@ from .context import Context
 from .ledger import Row
 from .peers import Peers
 from .replica_sets import ReplicaSets
-from .terms import DEFAULT, LONGEST, Seconds, lowest, seconds_at
+from .terms import DEFAULT, LEAD, LONGEST, Seconds, Terms, lowest, seconds_at
 
 
 def known_terms(peer: Peer) -> Seconds:
@@ -62,8 +62,15 @@ class MeshTerms:
         self._awaited = [peer for peer in self._peers if self._is_awaited(peer) and _is_below(peer.terms, seconds)]
 
     def on_heard(self, peer: Peer) -> None:
-        """Assume that a peer has this node's present terms."""
+        """Assume that a peer has this node's present terms.
+
+        A peer that has missed a lowering may be back without its store, so its unreplicated leases still count.
+        """
         if peer.terms is not self._current:
+            alone = Terms({key: min(term_s, seconds_at(peer.terms, LEAD)) for key, term_s in peer.terms.items()})
+            alone.former = peer.former_terms
+            alone.change(self._current, peer.heard_at)
+            peer.former_terms = alone.former
             self._set(peer, self._current)
 
     def on_caught_up(self, peer: Peer) -> None:
@@ -97,6 +104,7 @@ class MeshTerms:
         peer = self._peers.get(node)
         row = Row(b"", node)
         row.terms.seconds = self.retired.get(node, {}) if peer is None else known_terms(peer)
+        row.terms.former = {} if peer is None else peer.former_terms
         return row if row.terms.seconds else None
 
     def awaited(self) -> list[Peer]:
