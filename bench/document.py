@@ -12,15 +12,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from bench import rounds
-from bench.machine import build_name, describe
+from bench.machine import describe
 from bench.network import ROOT
 from bench.rounds import Results, comparable, undisturbed
 from bench.scenarios import (
     DDHCP,
     DNS,
     IPV6,
-    KEA,
-    KEA_SYNCED,
     PAIR,
     PROGRAM_TITLES,
     PURE,
@@ -30,6 +28,7 @@ from bench.scenarios import (
     Scenario,
 )
 from bench.statistics import Spread, ratios, spread
+from ddhcp.sim.evaluation.comparison_table import Row, replace_rows
 
 PAGES = (ROOT / "docs/explanation/performance.md", ROOT / "bench/RESULTS.md", ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
@@ -42,12 +41,14 @@ _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
 _FULL = [each for each in _DHCP if not each.is_brief]
 _WRITTEN = [each for each in _DHCP if each.writes_renewals]
 _UNWRITTEN = [each for each in _DHCP if not each.writes_renewals]
-_WAITS = {SINGLE.name: ("burst",), RELAYED.name: ("burst", "first"), IPV6.name: ("burst", "first")}
+_UNSURE = "\N{DAGGER}"
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
 
 def fill(text: str, results: Results) -> str:
-    """Insert benchmark results into a page's marked sections. Raises ValueError if an end marker is missing."""
+    """Insert benchmark results into a page. Raises ValueError if an end marker or a row of the README is missing."""
+    if MARK.format("headlines") in text:
+        text = replace_rows(text, _headline_rows(results))
     for name, make in SECTIONS.items():
         mark = MARK.format(name)
         if mark not in text:
@@ -170,7 +171,7 @@ def _waiting(results: Results) -> str:
 
 
 def _conditions(results: Results) -> str:
-    """Say how many rounds count, how idle the machine was, and how many runs do not count."""
+    """Say how many rounds count, how idle the machine was, and which runs do not count."""
     found = [_ratio(results, each, "answers" if each.is_dns else "renew") for each in SCENARIOS.values()]
     counts = [each.runs for each in found if each] or [0]
     span = " to ".join(map(str, sorted({min(counts), max(counts)})))
@@ -178,8 +179,10 @@ def _conditions(results: Results) -> str:
     load = max((run["other_load"] for run in runs if run), default=0)
     text = f"Each ratio is from {span} rounds. Other work took at most {100 * load:.0f} % of the machine during a run."
     failed = sum(each.count(None) for each in results["runs"].values())
-    if None in runs:
-        text += f" Runs left out: {runs.count(None) - failed} for more load than that, {failed} that did not finish."
+    if runs.count(None) > failed:
+        text += " Runs on a busier machine do not count."
+    if failed:
+        text += f" Runs that did not finish: {failed}."
     return text
 
 
@@ -314,11 +317,6 @@ def _has_lower_rate(results: Results, scenario: Scenario, phase: str) -> bool:
     return verdict(_ratio(results, scenario, phase)) == SLOWER
 
 
-def _has_longer_wait(results: Results, scenario: Scenario, case: str) -> bool:
-    ours, theirs = (spread(_values(results, f"{scenario.name} {x}", case, "slowest_ms")) for x in (DDHCP, KEA))
-    return ours is not None and theirs is not None and ours.median > theirs.median
-
-
 def _lead_of_kea(scenario: Scenario) -> str:
     rival = "A single Kea server" if scenario.servers == 1 else "Kea's pair"
     work = "DHCPv6" if scenario.is_ipv6 else "DHCPv4"
@@ -332,44 +330,49 @@ def _lead_of_kea(scenario: Scenario) -> str:
 
 
 def _where_kea_leads(results: Results) -> str:
-    """Say where Kea has the higher rate in all rounds, and whether it is quicker when clients arrive suddenly."""
+    """Say where Kea has a higher rate than the compiled build in all rounds."""
     slower = [each for each in _DHCP if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew"))]
     sentences = [_lead_of_kea(each) for each in slower]
-    waits_longer = any(_has_longer_wait(results, each, case) for each in _DHCP for case in _WAITS.get(each.name, ()))
     if _has_lower_rate(results, SINGLE, "ramp"):
         sentences.append("In the first seconds of a rush, a single Kea server serves more new clients.")
-    if waits_longer:
-        sentences.append("Kea can answer the first clients sooner.")
-    return _paragraph(" ".join(sentences)) or "Kea is ahead in none of the measured cases."
+    return " ".join(sentences)
+
+
+def _headline_rows(results: Results) -> list[Row]:
+    """Return the README's rows beside Kea. The build that its install command gives comes first."""
+    build = "compiled" if results["machine"]["is_compiled"] else "pure"
+
+    def row(title: str, scenario: Scenario, phase: str, figure: str = "per_s") -> Row:
+        measured, kea = _both(results, scenario, phase, figure)
+        ours = f"{measured} {build}"
+        if PURE in scenario.variants:
+            ours = f"{_median(results, f'{scenario.name} {PURE}', phase, figure)} pure, {ours}"
+        if figure == "per_s" and UNDECIDED in verdict(_ratio(results, scenario, phase)):
+            ours += _UNSURE
+        return Row(title, ours, kea=kea)
+
+    return [
+        row("one server: new clients a second", SINGLE, "acquire"),
+        row("one server: written renewals a second", SINGLE, "renew"),
+        row("one server: slowest of 200 clients at once, ms", SINGLE, "burst", "slowest_ms"),
+        row("one server: new DHCPv6 clients a second", IPV6, "acquire"),
+        row("a pair: new clients a second", PAIR, "acquire"),
+    ]
 
 
 def _headlines(results: Results) -> str:
-    def row(title: str, scenario: Scenario, ours: str = DDHCP, theirs: str = KEA) -> list[str]:
-        def cell(phase: str) -> str:
-            found = _ratio(results, scenario, phase, ours, theirs)
-            rate = _median(results, f"{scenario.name} {ours}", phase, "per_s")
-            if found is None:
-                return NOT_MEASURED
-            return f"{rate} ({_times(found.median)} \N{MULTIPLICATION SIGN} Kea{_doubt(found)})"
-
-        return [title, cell("renew"), cell("acquire")]
-
+    """Return the note on the README's rows beside Kea."""
     machine = results["machine"]
-    lines = [
-        row("one server", SINGLE),
-        row("one server, beside Kea on PostgreSQL", SINGLE, theirs=KEA_SYNCED),
-        row("one server in pure Python", SINGLE, PURE),
-        row("a pair, beside Kea's pair", PAIR),
+    sentences = [
+        f"The other rows are [measurements](docs/explanation/performance.md) of ddhcp {machine['version']}",
+        f"and Kea {machine['kea']} on {machine['cores']} cores.",
+        "ddhcp probes each IPv4 address and syncs each lease to disk, while Kea does neither.",
+        _where_kea_leads(results),
+        f"An idle ddhcp uses {_memory_mb(results, 'small')} to {_memory_mb(results, 'empty')} of memory.",
     ]
-    introduction = _paragraph(
-        f"The [figures](docs/explanation/performance.md) are for {build_name(machine)}, beside Kea {machine['kea']} on "
-        f"{machine['cores']} idle cores. ddhcp probes each address and syncs each lease to disk. Kea does not probe, "
-        f"and syncs only on PostgreSQL. A pair's rates include the copy to the partner's disk. "
-        f"The idle daemon uses {_memory_mb(results, 'empty')} of memory, or "
-        f"{_memory_mb(results, 'small')} with a small machine or pool."
-    )
-    table = _table(["", "written renewals /s", "new clients /s"], lines)
-    return f"{introduction}\n\n{table}\n\n{_where_kea_leads(results)}"
+    if any(_UNSURE in row.ddhcp for row in _headline_rows(results)):
+        sentences.append(f"{_UNSURE} means that ddhcp won some runs, and Kea others.")
+    return _paragraph(" ".join(filter(None, sentences)))
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {

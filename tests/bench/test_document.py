@@ -9,7 +9,10 @@ from typing import Any
 import pytest
 from bench.document import END, MARK, PAGES, SECTIONS, fill, main, report
 from bench.rounds import rows
+from bench.scenarios import PURE
 
+README = PAGES[-1].read_text()
+PAGE = f"{MARK.format('machine')} old {END}\n{README}"
 MACHINE = {
     "cores": 2, "processor": "some", "kernel": "6", "python": "3.11", "memory_mb": 24000, "sync_p50_ms": 0.2,
     "version": "0.5.0", "is_compiled": True, "kea": "3.0.4",
@@ -47,7 +50,7 @@ def write(tmp_path):
 
     def write(found):
         page, path = tmp_path / "page.md", tmp_path / "bench.json"
-        page.write_text("".join(f"{MARK.format(name)} old {END}" for name in ("machine", "headlines")))
+        page.write_text(PAGE)
         path.write_text(json.dumps(found))
         return main(path, [page]), " ".join(page.read_text().split())
 
@@ -85,10 +88,15 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
         run["acquire"] = {"per_s": 500}
     for ours, theirs in zip(found["runs"]["single ddhcp"], found["runs"]["single kea"], strict=True):
         ours["ramp"], theirs["ramp"] = {"per_s": 400}, {"per_s": 1000}
+    for run in found["runs"][f"single {PURE}"]:
+        run["acquire"] = {"per_s": 300}
     status, page = write(found)
     assert status == 0
-    assert "are for the compiled build of ddhcp 0.5.0, beside Kea 3.0.4" in page
-    assert "| one server in pure Python | 2,000 (2.0 " in page
+    assert "of ddhcp 0.5.0 and Kea 3.0.4 on 2 cores" in page
+    assert "| one server: new clients a second | 300 pure, 2,000 compiled | | 1,000 |" in page
+    assert "at once, ms | 250 pure, 250 compiled | | 4 |" in page
+    assert "DHCPv6 clients a second | 500 compiled | | 1,000 |" in page
+    assert "\N{DAGGER}" not in page
     assert "A single Kea server is faster at DHCPv6. In the first seconds of a rush, a single Kea" in page
     assert "pair is faster" not in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
@@ -108,7 +116,7 @@ def test_no_page_is_written_from_a_busy_machine_or_too_few_rounds(write, capsys,
     found = complete()
     spoil(found)
     status, page = write(found)
-    assert (status, page.count(" old ")) == (1, 2)
+    assert (status, page.split()) == (1, PAGE.split())
     assert message in capsys.readouterr().err
 
 
@@ -117,7 +125,7 @@ def test_a_run_on_a_busy_machine_changes_no_figure(write) -> None:
     found["runs"]["pair ddhcp"].append({"other_load": 0.5, "acquire": {"per_s": 1}})
     found["runs"]["pair kea"].append({"other_load": 0.0, "acquire": {"per_s": 1000}})
     assert "| a pair | 2,000 | 1,000 | 2.0 (2.0 to 2.0) | faster" in report(found)
-    assert "Runs left out: 1 for more load" in write(found)[1]
+    assert "Runs on a busier machine do not count" in write(found)[1]
 
 
 def test_a_round_that_one_server_lacks_counts_for_none() -> None:
@@ -134,7 +142,9 @@ def test_the_headlines_say_too_that_rounds_disagree(write) -> None:
     found = complete()
     found["runs"]["single ddhcp"][0]["acquire"] = {"per_s": 900}
     assert "| faster; rounds disagree |" in SECTIONS["new clients"](found)
-    assert "| 2,000 (2.0 \N{MULTIPLICATION SIGN} Kea; rounds disagree) |" in write(found)[1]
+    page = write(found)[1]
+    assert "2,000 compiled\N{DAGGER} |" in page
+    assert "\N{DAGGER} means" in page
 
 
 def test_a_tie_with_a_lower_median_is_no_lead_of_kea(write) -> None:
@@ -148,7 +158,9 @@ def test_the_headline_is_the_written_renewal(write) -> None:
     found = complete()
     for written, unwritten in zip(found["runs"]["pair ddhcp"], found["runs"]["unwritten-pair ddhcp"], strict=True):
         written["renew"], unwritten["renew"] = {"per_s": 6000}, {"per_s": 9000}
-    assert "| a pair, beside Kea's pair | 6,000 (6.0 " in write(found)[1]
+    for run in found["runs"]["single ddhcp"]:
+        run["renew"] = {"per_s": 7000}
+    assert "written renewals a second | 2,000 pure, 7,000 compiled |" in write(found)[1]
     assert "| a pair | 6,000 |" in SECTIONS["written renewals"](found)
     assert "| a pair | 9,000 |" in SECTIONS["renewals"](found)
 
@@ -173,6 +185,19 @@ def test_only_marked_sections_are_replaced() -> None:
     assert "old" not in filled
     assert "Kea 3.0.4" in filled
     assert fill(filled, results()) == filled
+
+
+def test_the_benchmark_rewrites_every_row_of_the_comparison_but_those_of_the_mesh() -> None:
+    figures = re.findall(r"^\| .*? \| \d.*", README, re.MULTILINE)
+    filled = fill(README, complete())
+    kept = [row for row in figures if row in filled]
+    assert kept
+    assert kept == [row for row in figures if row.startswith("| mesh:")]
+
+
+def test_a_renamed_row_is_an_error() -> None:
+    with pytest.raises(ValueError, match="has no row 'a pair"):
+        fill(README.replace("| a pair:", "| two servers:"), complete())
 
 
 def test_a_mark_without_an_end_is_an_error() -> None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -88,12 +90,15 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
     for seed, duplicates in enumerate((0, 700, 0)):
         run = replace(classic.run, kind="ours", seed=seed)
         results.append(replace(classic, run=run, figures=classic.figures | {"duplicates": duplicates}))
-    readme = fill_readme(f"before\n{MARK}\noutdated\n{END}\nafter", results)
-    row = "| addresses given to two devices | 0 (700) |"
+    published = (Path(__file__).parents[2] / "README.md").read_text()
+    readme = fill_readme(re.sub(rf"\| mesh: .*? \||{MARK}", r"\g<0> outdated", published), results)
+    row = "addresses given to two devices | 0 (700) |"
     assert row in page(results, [])
     assert row in readme
     assert "outdated" not in readme
-    assert readme.endswith(f"{END}\nafter")
+    assert "median of 3 runs" in " ".join(readme.split())
+    assert re.findall(r"\| one server.*", readme) == re.findall(r"\| one server.*", published)
+    assert readme.endswith(published.partition(END)[2])
 
 
 @pytest.mark.parametrize(("among_40", "among_1000"), [(140, 3020), (20, 20)])

@@ -13,6 +13,7 @@ from statistics import median
 
 from ... import __version__
 from . import projection
+from .comparison_table import Row, replace_rows
 from .duplicates import NO_SPLIT, OWNED_BLOCK
 from .measurement import COMPARED, TITLES, Measurement, select, values
 
@@ -134,7 +135,7 @@ def page(results: _Results, campaigns: Sequence[str]) -> str:
         clients=results[0].run.clients,
         extent=_extent(results),
         seeds=_seeds(results),
-        lived_in=_lived_in_table(_all_columns(results), _LIVED_IN),
+        lived_in=_lived_in_table(_all_columns(results)),
         events=_events_table(results),
         by_type=_types_table(results),
         projected=_projection_table(results),
@@ -143,18 +144,22 @@ def page(results: _Results, campaigns: Sequence[str]) -> str:
 
 
 def fill_readme(text: str, results: _Results) -> str:
-    """Replace the marked section of the README, if it has one."""
+    """Replace the mesh's rows in the README and their marked note, if it has that note."""
     before, _, rest = text.partition(MARK)
     if END not in rest:
         return text
-    columns = {TITLES[kind]: select(results, "lived-in", kind=kind, loss=_losses(results)[0]) for kind in COMPARED}
-    introduction = (
-        f"The [evaluation](docs/development/evaluation.md) simulates ddhcp {__version__} and a model of ddhcpd "
-        f'("classic") through three hours of reboots, power cuts and islands. {_extent(results)} '
-        f"Cells give the median of {len(columns['ddhcp'])} runs, and in brackets the worst."
+    ours = select(results, "lived-in", kind="ours", loss=_losses(results)[0])
+    classic = select(results, "lived-in", kind="classic", loss=_losses(results)[0])
+    rows = [
+        Row(f"mesh: {_LIVED_IN[figure]}", _cell(values(ours, figure)), classic=_cell(values(classic, figure)))
+        for figure in _HEADLINES
+    ]
+    note = (
+        f"The mesh is a [simulation](docs/development/evaluation.md) of ddhcp {__version__} and of a model of ddhcpd, "
+        f"through three hours of reboots, power cuts and islands. {_extent(results)} "
+        f"Cells give the median of {len(ours)} runs, and in brackets the worst."
     )
-    parts = [textwrap.fill(introduction, _WIDTH), _lived_in_table(columns, _HEADLINES)]
-    return "\n\n".join([before + MARK, *parts, END + rest.partition(END)[2]])
+    return replace_rows("\n\n".join([before + MARK, textwrap.fill(note, _WIDTH), END + rest.partition(END)[2]]), rows)
 
 
 def _losses(results: _Results) -> list[float]:
@@ -183,8 +188,8 @@ def _all_columns(results: _Results) -> dict[str, list[Measurement]]:
     return {title: runs for title, runs in columns.items() if runs}
 
 
-def _lived_in_table(columns: dict[str, list[Measurement]], figures: Iterable[str]) -> str:
-    rows = [[_LIVED_IN[figure], *(_cell(values(runs, figure)) for runs in columns.values())] for figure in figures]
+def _lived_in_table(columns: dict[str, list[Measurement]]) -> str:
+    rows = [[title, *(_cell(values(runs, figure)) for runs in columns.values())] for figure, title in _LIVED_IN.items()]
     return _table(["", *columns], rows)
 
 
