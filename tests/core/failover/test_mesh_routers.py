@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import Node, Pool
+from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from support.mesh_edits import SHORT_S, SIZE, fill, lived_in, reload, renew
 from support.virtual_mesh import MESH, VirtualMesh
@@ -85,6 +86,35 @@ def test_a_spare_block_waits_for_the_terms_of_an_owner_that_missed_a_lowering():
     assert fill(mesh)
     assert mesh.now < device.expires_at
     assert device.address not in mesh.held().values()
+
+
+class MeshWithAwakeDevices(VirtualMesh):
+    """The devices in ``awake`` answer their node's probes."""
+
+    awake = ()
+
+    def _perform(self, number, effect):
+        if isinstance(effect, f.ProbeAddress) and (number, effect.address) in [(x.node, x.address) for x in self.awake]:
+            self.feed(number, e.AddressProbed(effect.link, effect.address, True, b"\x02awake"))
+        else:
+            super()._perform(number, effect)
+
+
+def test_probes_protect_the_devices_in_blocks_that_an_unplugged_node_had_claimed_unheard():
+    mesh = MeshWithAwakeDevices(3, replace(MESH, pool=Pool(0x0A000000, 26, 4)))
+    mesh.split(1)
+    mesh.live(110)
+    mesh.awake = mesh.arrive(*[1] * 8)
+    mesh.live(30)
+    held = set(mesh.held().values())
+    mesh.devices.clear()
+    mesh.split()
+    mesh.reboot(1, 30, is_clean=False, has_disk=False)
+    mesh.arrive(*[1] * SIZE)
+    mesh.live(60)
+    assert len(held) == 8
+    assert len(mesh.held()) > SIZE / 2
+    assert held.isdisjoint(mesh.held().values())
 
 
 def test_a_long_renewal_in_a_split_counts_if_the_shorter_ack_is_lost():

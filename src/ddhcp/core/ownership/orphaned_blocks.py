@@ -34,6 +34,7 @@ from ..state.leases import SHORTEST_GRANT_S
 from ..state.ledger import Loss
 from ..state.mesh_terms import known_terms
 from ..state.peers import MISSING_AFTER, Peers
+from ..state.terms import with_margin_s
 from ..state.timers import Timers
 from .block_claiming import BlockClaimer
 from .multicast_claims import URGENT_GAP_S
@@ -150,11 +151,13 @@ class Orphans(Component):
         owner = self._peers.get(block.owner_address)
         if owner is None or not self._context.assumes_partition or not Peers.may_be_ddhcp(owner, now):
             return 0.0
-        has_announced = owner.claims_at > max(0.0, owner.restarted_at)
+        has_announced = owner.claims_at > max(0.0, owner.restarted_at)  # and has not repeated an earlier claim
         if not self.may_still_own(block) or (has_announced and (block.slack_s or self.is_forgotten_spare(block))):
-            return 0.0  # the owner has not confirmed the claim
-        lease_s = max(self._context.longest_lease_s, self._times.longest_s(block.index))
-        claim_lifetime_s = self._context.exclusion_s(self._owners_lease_s(block, lease_s))
+            return 0.0
+        lease_s = self._owners_lease_s(block, max(self._context.longest_lease_s, self._times.longest_s(block.index)))
+        if has_announced and block.announced_at < owner.restarted_at:
+            return owner.restarted_at + with_margin_s(lease_s)
+        claim_lifetime_s = self._context.exclusion_s(lease_s)
         until = Peers.active_until(owner, claim_lifetime_s)
         if owner.heard_at == LONG_AGO:  # known only from the store or a third node
             return until
