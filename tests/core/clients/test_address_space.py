@@ -200,6 +200,17 @@ def test_a_subnet_mismatch_is_reported_across_a_lossy_link(other: Subnet, words:
     assert words in text
 
 
+def test_a_joining_server_that_serves_nobody_yet_has_time_to_fetch_the_subnets() -> None:
+    swarm = VirtualSwarm(2, config())
+    swarm.feed(1, e.ClientLinkDown("client0"))
+    swarm.run_for(30)
+    swarm.feed(0, e.Reconfigure(config(ranges=(AddressRange(HOME.prefix + 100, HOME.prefix + 199),))))
+    swarm.run_for(5)
+    assert not swarm.nodes[0].subnets.differences()
+    swarm.run_for(15)
+    assert swarm.nodes[0].subnets.differences()
+
+
 @pytest.mark.parametrize("count", [2, 6])
 def test_every_node_counts_the_dynamic_leases_of_the_swarm(count: int) -> None:
     host = Reservation((mac(0),), address=LAB.network.prefix + 9)

@@ -205,5 +205,5 @@ class SubnetInspection(Component):
         """Return how each peer's subnets conflict with this node's, by its address."""
         unnamed = ("it has other subnets or reservations",)  # older versions send only a digest
         active = [peer for peer in self._peers if peer.has_share and not peer.has_left]
-        by_peer = [(peer, self._exchange.differences(peer)) for peer in active]
+        by_peer = [(x, self._exchange.differences(x)) for x in active if not self._exchange.may_await_subnets(x)]
         return {peer.address: named or unnamed for peer, named in by_peer if named or plan_differs(peer)}

@@ -232,6 +232,10 @@ class SubnetExchange(Component):
         request.wait_s = min(MAX_RETRY_S, 2 * request.wait_s)
         self._due_at = min(self._due_at, request.due_at)
 
+    def may_await_subnets(self, peer: Peer) -> bool:
+        """Return whether a peer serves nobody, and has only just begun to differ, as while it joins."""
+        return peer.address in self._warn_at and peer.served is not None and not peer.served.spans
+
     def differences(self, peer: Peer) -> tuple[str, ...]:
         """Describe how a peer's subnets differ. Default lease times matter only for a partner, which shares clients."""
         theirs = self._lists.get(peer.subnets_digest)
