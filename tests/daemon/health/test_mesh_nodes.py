@@ -86,6 +86,18 @@ def test_the_table_counts_a_roamed_device_where_it_is_and_sorts_and_filters(conf
     assert mesh.hosts[0].ask("subnets")["subnets"][0]["redundancy"]["mesh"]
 
 
+def test_the_node_that_renews_a_roamed_device_lists_that_renewal():
+    mesh = Mesh()
+    address = lease(mesh.swarm, MILL, 1)
+    pass_time(mesh, 10)
+    replica = next(filter(mesh.shares_with_mill, range(MILL)))
+    for _ in range(3):
+        mesh.move(address, 1, replica)
+        (row,) = command(mesh, mesh.hosts[replica], "leases", everywhere=True)["leases"]
+        assert (row["node"], row["heard_ago_s"]) == (NAMES[replica], pytest.approx(2, abs=2))
+        pass_time(mesh, 10)
+
+
 @pytest.fixture
 def ctl(tmp_path, capsys):
     def run(mesh, *arguments, status=None):
@@ -277,6 +289,21 @@ def test_both_sides_of_a_split_name_the_other_and_offer_no_retirement():
     mesh.swarm.cut = lambda sender, receiver: False
     mesh.swarm.run_for(240)
     assert mesh.views() == {("5 of 5 nodes heard.", "ok")}
+
+
+def test_a_key_rotation_asks_a_missing_node_that_shares_no_leases_until_it_is_retired():
+    mesh = Mesh(KEYED)
+    mesh.kill_mill()
+    mesh.swarm.run_for(900)
+    host = mesh.hosts[next(number for number in range(MILL) if not mesh.shares_with_mill(number))]
+
+    def silent():
+        peers = command(mesh, host, "rotate-key", step="check")["peers"]
+        return [peer["name"].split()[0] for peer in peers if peer["state"] == "silent"]
+
+    assert silent() == ["mill"]
+    host.ask("retire", node="mill")
+    assert silent() == []
 
 
 def test_a_pair_is_no_mesh():

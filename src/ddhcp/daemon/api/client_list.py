@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 MAX_NAMED: Final = 200  # unresponsive nodes listed by name
+SAME_RENEWAL_S: Final = 2.0  # by which rounding and transit can make two nodes date one renewal differently
 
 AnyClient = StoredLease | ReportedLease  # a lease from this node's table, or from a peer's reply
 
@@ -208,6 +209,12 @@ class ClientList:
         lease = self._lease(client)
         serving_node = report.at or client.source
         seen = Sighting(serving_node, _timestamp(client.at, report.since_s), _timestamp(client.at, report.heard_s))
+        replica = self._node.inspect.record(report.address)
+        if replica is not None and replica.identity == lease.identity and replica.state == lease.state == "leased":
+            here = self._node.inspect.sighting(report.address)
+            if _is_later(here, seen):  # a replica that renews a lease tells the owner only after a while
+                lease = replica
+                seen = here
         return lease_row(
             lease, self._pool, now, name=report.name, seen=seen, owner=client.source, inspect=self._node.inspect
         )
@@ -262,6 +269,12 @@ def _is_newer(replica: StoredLease, listed: AnyClient | None) -> bool:
         return listed is None
     is_reported = listed.client.state == "leased" and replica.chaddr.startswith(listed.client.mac)
     return replica.state == "leased" and not is_reported
+
+
+def _is_later(sighting: Sighting, reported: Sighting) -> bool:
+    if sighting.heard_at is None or reported.heard_at is None:
+        return False
+    return sighting.heard_at > reported.heard_at + SAME_RENEWAL_S
 
 
 def _state(client: AnyClient) -> str:

@@ -469,7 +469,7 @@ class Api:
         return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, now, mesh.missing)
 
     def _rotate_key(self, arguments: Arguments) -> Deferred[replies.KeyRotated]:
-        return rotate_key(self._node, self.cluster.rotation, arguments["step"], self._clock())
+        return rotate_key(self._node, self.cluster, arguments["step"], self._clock())
 
     def _drain(self, arguments: Arguments) -> replies.Draining:
         """Begin to stop. ``takers`` counts the peers that run ddhcp, and so could take this node's leases over."""

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from ...core import Node
 from ...primitives.identifiers import NodeIdentity
-from ..cluster.key_rotation import KeyRotation
+from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.mesh_nodes import MeshNodes
 from ..cluster.messages import KeyReply, KeyStep
 from ..rows import node_text
 from ..runtime.deferred import Deferred, settled
@@ -20,8 +21,9 @@ if TYPE_CHECKING:
     from ...control_protocol.replies import KeyRotated
 
 
-def rotate_key(node: Node, rotation: KeyRotation, step: str, now: float) -> Deferred[KeyRotated]:
+def rotate_key(node: Node, cluster: ClusterDispatcher, step: str, now: float) -> Deferred[KeyRotated]:
     """Take one step of a key rotation. "begin" and "discard" concern only this server, the others all servers."""
+    rotation = cluster.rotation
     peers: list[NodeIdentity] = []
 
     def report(answers: dict[NodeIdentity, KeyReply]) -> KeyRotated:
@@ -38,7 +40,7 @@ def rotate_key(node: Node, rotation: KeyRotation, step: str, now: float) -> Defe
             rotation.take(KeyStep.REVOKE)
         else:
             rotation.take(KeyStep[step.upper()])
-            peers += _key_holders(node, now)
+            peers += _key_holders(node, cluster, now)
             return rotation.ask(peers, KeyStep[step.upper()], now).map(report)
     except OSError as error:
         raise RequestError(f"cannot write beside the lease store: {error.strerror}; check the disk") from None
@@ -47,10 +49,13 @@ def rotate_key(node: Node, rotation: KeyRotation, step: str, now: float) -> Defe
     return settled(report({}))
 
 
-def _key_holders(node: Node, now: float) -> list[NodeIdentity]:
-    """Return the peers that a new key would cut off. A partner counts until it is retired, as it may return."""
-    trusted = [peer.address for peer in node.inspect.peers(now) if peer.is_trusted and peer.state == "up"]
-    return sorted({*trusted, *(peer.address for peer in node.inspect.redundancy(now).peers)})
+def _key_holders(node: Node, cluster: ClusterDispatcher, now: float) -> list[NodeIdentity]:
+    """Return the peers that a new key would cut off. A missing partner or mesh node counts, as it may return."""
+    peers = node.inspect.peers(now)
+    running = [peer.address for peer in peers if peer.is_trusted and peer.state == "up"]
+    is_strict = node.config.keys is not None and not node.config.keys.is_mixed
+    in_mesh = [peer.address for peer in MeshNodes(node, peers, cluster, now).members if peer.is_trusted or is_strict]
+    return sorted({*running, *in_mesh, *(peer.address for peer in node.inspect.redundancy(now).peers)})
 
 
 def _state(reply: KeyReply | None) -> str:
