@@ -1,8 +1,8 @@
 """Collect the host names of the whole swarm and publish them in DNS answers, a hosts file and dynamic DNS.
 
-Every node lists its clients' names when a peer asks (``exchange``), and tells such peers of changes (``notices``). If
-two clients want one name, a peer may also ask it to probe whether one of them is still on the network (``presence``),
-and the nodes compare their winners (``contests``).
+On every node, ``exchange`` lists the clients' names for the peers that ask, and ``notices`` tells those peers of
+changes. Two modules settle a name that several clients want: ``presence`` probes which clients are still connected,
+and ``contests`` makes all nodes choose the same client.
 
 A node that publishes names also runs ``service``, in which the data flows like this:
 

@@ -26,9 +26,9 @@ from .first_use import ClientKey, FirstUseTimes
 from .leases import NamedLease, is_stand_in
 from .messages import Presence, PresenceQuery, Ranking
 
-MAX_NAMES = 100_000  # leases with a name chosen by the client
-_Order = tuple[float, bytes, int, int]
+_Order = tuple[float, bytes, int, int]  # a sort key: first use, host, negated time of renewal, address
 
+MAX_NAMES = 100_000  # leases with a name chosen by the client
 SETTLE_S = 10.0  # after an ACK, in which a client checks its new address and does not answer for it (RFC 5227)
 PRESENT_FOR_S = 30.0  # until a holder that answered is probed again
 ABSENT_FOR_S = 300.0  # likewise for one that did not; most clients renew when they return
