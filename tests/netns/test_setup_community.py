@@ -48,6 +48,21 @@ def test_each_gateway_names_itself_also_after_an_import(switch: Switch) -> None:
     assert told(switch, 0) == (SECOND, SECOND)
 
 
+def test_gateways_name_themselves_in_a_second_subnet_and_in_ipv6(switch: Switch, tmp_path: Path) -> None:
+    first, second = gateway(switch, "attic", FIRST), gateway(switch, "cellar", SECOND)
+    with closing(Switch(tmp_path, "guests", "192.168.2.1")) as guests:
+        for number, host in enumerate((first, second), 2):
+            guests.add_interface(host, "eth1", f"192.168.2.{number}")
+            host.run(f"ip address add fd00:1::{number}/64 dev eth0 nodad")
+        joined = second.json(first.json("ddhcp init --ipv6 -c eth0 -c eth1")["join_command"])
+        assert not {each["name"] for each in joined["check"]["findings"]} & {
+            "router-not-redundant",
+            "dns-not-redundant",
+        }
+        first.close()
+        assert told(guests, 0) == ("192.168.2.3", "192.168.2.3")
+
+
 def test_a_joiner_that_does_not_route_keeps_the_common_router(switch: Switch) -> None:
     first, second = gateway(switch, "attic", FIRST), switch.host("cellar", SECOND)
     joined = second.json(first.json("ddhcp init")["join_command"])

@@ -63,14 +63,31 @@ def test_flags_relayed_clients_and_a_missing_service_keep_the_address():
     assert shared(policy, Link(GATEWAY.interface, OWN, (), (OWN.ip,))) == entries_of(policy)
 
 
+def routing_server(address):
+    gateway = {"network": str(OWN.network), "address": address, "roles": ["routers"]}
+    return {"addresses": [address, "10.0.1.1"], "gateways": [gateway]}
+
+
+@pytest.mark.parametrize(
+    ("default_gateway", "shared"), [("10.0.1.9", []), ("10.0.1.1", [{"options.routers": ["10.0.0.1"]}])]
+)
+def test_a_joiner_routes_for_a_subnet_that_it_will_serve_unless_its_way_out_is_a_partner(default_gateway, shared):
+    instance = Mock()
+    unserved = {"network": str(OWN.network), "routers": [], "dns_servers": []}
+    instance.daemon.ask.side_effect = [{"toml": SUBNET}, {"subnets": [unserved]}, {}]
+    uplink = Link(GATEWAY.interface, IPv4Interface("10.0.1.2/24"), (IPv4Interface(default_gateway).ip,), ())
+    gateways.follow_gateways(instance, [GATEWAY, uplink], [routing_server("10.0.0.1")], QUIET)
+    assert [call.kwargs["values"] for call in instance.daemon.ask.call_args_list[2:]] == shared
+
+
 def test_a_joiner_that_does_not_route_names_several_gateways_in_its_own_file(tmp_path):
     network, addresses = str(OWN.network), ["10.0.0.2", "10.0.0.3"]
     instance = Mock(config=tmp_path / "lan.toml")
     instance.config.touch(0o600)
     subnets = [{"network": network, "routers": [], "dns_servers": []}]
     instance.daemon.ask.side_effect = [{"toml": SUBNET}, {"subnets": subnets}, {}]
-    servers = [{"gateways": [{"network": network, "address": each, "roles": ["routers"]}]} for each in addresses]
-    gateways.follow_gateways(instance, {"gateways": [], "servers": servers}, QUIET)
+    servers = list(map(routing_server, addresses))
+    gateways.follow_gateways(instance, [], servers, QUIET)
     assert tomllib.loads(instance.config.read_text()) == {"options": {"routers": addresses}}
     instance.daemon.ask.assert_called_with(commands.RELOAD)
 

@@ -654,7 +654,6 @@ class ServerSetup(TypedDict):
 
 class PartnerSetup(TypedDict):
     own: Annotated[dict[str, str], "What partners compare, by key"]
-    gateways: Annotated[list[Gateway], "The subnets for which this server can route"]
     servers: Annotated[list[ServerSetup], "The other servers that have answered"]
     missing: Annotated[list[str], "Partners that are neither running nor retired"]
 

@@ -189,7 +189,7 @@ TRUST_OPTION_82 = Setting(
 )  # fmt: skip
 SINGLE_SERVER_SUBNETS: Setting[_Networks] = Setting(
     "dhcp.single-server-subnets", ListOf(ANY_NETWORK, MAX_LIST), (),
-    "Subnets that have one server on purpose, and so cause no warning `subnet-not-redundant`",
+    "Subnets with one server or router on purpose: no warning `subnet-not-redundant` or `router-not-redundant`",
     example=["10.0.9.0/24"], reloadable=True,
 )  # fmt: skip
 ACCEPTED_SERVERS: Setting[tuple[IPv4Address | bytes, ...]] = Setting(

@@ -41,19 +41,27 @@ def _configured(policy: Mapping[str, str], network: IPv4Network, role: str) -> o
     return [value] if isinstance(value, str) else value
 
 
+def _own_defaults(links: Sequence[Link], role: str) -> dict[IPv4Network, list[str]]:
+    """Return this machine's address in each network where it is a gateway, and has a role by default."""
+    chosen = [link for link in links if link.routers == (link.address.ip,)]
+    if role == DNS_SERVERS:
+        chosen = [link for link in chosen if link.dns_servers == link.routers]
+    return {link.network: [str(link.address.ip)] for link in chosen}
+
+
 def without_own_address(policy: str, links: Sequence[Link], kept: Collection[str], dialogue: Dialogue) -> str:
     """Remove this gateway's address from a first policy wherever the daemon's default is the same.
 
     ``kept``: the roles for which the operator's flags name an address.
     """
     entries = before = dict(first_policy.entries_of(policy))
-    own = {link.network: [str(link.address.ip)] for link in links if link.routers == (link.address.ip,)}
+    own = _own_defaults(links, ROUTERS)
     routing = {network: value for network, value in own.items() if _configured(entries, network, ROUTERS) == value}
     if ROUTERS in kept or not routing:
         return policy
     entries = _without(entries, ROUTERS, routing, is_global_needed=False)
     if DNS_SERVERS not in kept:
-        with_resolver = {link.network for link in links if link.dns_servers == (link.address.ip,)}
+        with_resolver = _own_defaults(links, DNS_SERVERS)
         resolving = {network: value for network, value in routing.items() if network in with_resolver}
         # Unlike a global router, a global DNS server also serves the subnets that do not contain its address.
         has_other_subnets = any(each not in resolving for each in first_policy.ipv4_subnets(entries))
@@ -76,25 +84,34 @@ def _without(
         del entries[key]
     for network, default in defaults.items():
         if _configured(entries, network, role) == default:
-            entries |= {key: value for key, value in edits.set_subnet(entries, network, {role: []}).items() if value}
+            entries |= {name: text for name, text in edits.set_subnet(entries, network, {role: []}).items() if text}
     return entries
 
 
-def follow_gateways(instance: Instance, setup: replies.PartnerSetup, dialogue: Dialogue) -> None:
-    """Where the other servers name themselves and this one cannot, make it name them. Raises ``CtlError``."""
+def follow_gateways(
+    instance: Instance, links: Sequence[Link], servers: Sequence[replies.ServerSetup], dialogue: Dialogue
+) -> None:
+    """Where the other servers name themselves and this one cannot, make it name them. Raises ``CtlError``.
+
+    ``links``: all of this machine's, since the daemon takes some seconds to serve further interfaces.
+    """
     daemon = instance.daemon
-    if not any(server.get("gateways") for server in setup["servers"]):
+    theirs = [each for server in servers for each in server.get("gateways", ())]
+    if not theirs:
         return
+    next_hops = {str(router) for link in links for router in link.routers if router != link.address.ip}
+    if any(next_hops.intersection(server["addresses"]) for server in servers):
+        links = ()  # a machine that routes through another server cannot replace that server
     policy = first_policy.entries_of(daemon.ask(commands.CONFIG_SHOW, effective=True)["toml"])
     subnets = daemon.ask(commands.SUBNETS)["subnets"]
-    theirs = [each for server in setup["servers"] for each in server["gateways"]]
     local: dict[str, list[str]] = {}
     for subnet in subnets:
         network = subnet["network"]
         for role, given in ((ROUTERS, subnet["routers"]), (DNS_SERVERS, subnet["dns_servers"])):
             addresses = _naming_themselves(theirs, network, role)
             names_gateway = bool(given) and set(given).issubset(addresses)
-            if not addresses or names_gateway or _naming_themselves(setup["gateways"], network, role):
+            names_itself = any(map(IPv4Network(network).overlaps, _own_defaults(links, role)))
+            if not addresses or names_gateway or names_itself:
                 continue
             if _configured(policy, IPv4Network(network), role) is not None:
                 continue

@@ -90,6 +90,11 @@ def candidate_interfaces() -> list[Interface]:
     return sorted(found, key=lambda each: (not default_gateway(each.index), each.name))
 
 
+def candidate_links() -> list[Link]:
+    """Describe each of :func:`candidate_interfaces`."""
+    return [read_link(each.name) for each in candidate_interfaces()]
+
+
 def own_addresses() -> list[IPv4Address]:
     """Return all IPv4 addresses on the interfaces that could be served."""
     assigned = (each for interface in candidate_interfaces() for each in (interface.ipv4, *interface.more_ipv4))

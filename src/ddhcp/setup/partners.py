@@ -27,7 +27,7 @@ from ..settings import failover, load, names, schema
 from ..swarm import Key
 from . import gateways, local_file, notify, switches
 from .dialogue import Dialogue
-from .host import read_link
+from .host import candidate_links, read_link
 from .instance import Instance
 
 if TYPE_CHECKING:
@@ -69,7 +69,8 @@ class Partners:
     def follow_gateways(self) -> None:
         """Give this server's clients a router and DNS server where the other servers name themselves."""
         with self._warning("this server may name another router than its partners"):
-            gateways.follow_gateways(self._instance, self._instance.daemon.ask(commands.PARTNER_SETUP), self._dialogue)
+            servers = self._instance.daemon.ask(commands.PARTNER_SETUP)["servers"]
+            gateways.follow_gateways(self._instance, candidate_links(), servers, self._dialogue)
 
     def copy_local_settings(self, joined: str | None, *, has_unit: bool) -> None:
         """Copy failover settings, alerts and DNS answers from the other servers, unless this server has its own.

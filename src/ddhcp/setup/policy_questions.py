@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
-from ipaddress import IPv4Interface
 from typing import Any
 
 from ..settings import names, schema
@@ -19,7 +18,7 @@ from . import first_policy, gateways
 from .arguments import addresses, retention
 from .dialogue import Dialogue
 from .first_policy import Served
-from .host import Link, candidate_interfaces, choose_resolvers, read_link
+from .host import Link, candidate_links, choose_resolvers
 from .ipv6_offer import with_ipv6
 from .predecessor import Predecessor
 
@@ -75,7 +74,7 @@ def choose_policy(
 def _further_links(earlier: Predecessor) -> list[Link]:
     """Return this machine's interfaces in the subnets of an imported policy."""
     subnets = first_policy.ipv4_subnets(earlier.policy)
-    return [read_link(each.name) for each in candidate_interfaces() if IPv4Interface(each.ipv4).network in subnets]
+    return [link for link in candidate_links() if link.network in subnets]
 
 
 def _read_history(answer: str) -> str:

@@ -39,7 +39,6 @@ def partner_setup(
         return cluster.alert_urls.fetch(alerting if with_alert_urls else [], clock()).map(
             lambda urls: {
                 "own": settings[NO_PEER],
-                "gateways": _gateways(reports[NO_PEER]),
                 "servers": [
                     {
                         "name": node_name(node, peer),

@@ -244,6 +244,11 @@ class Evidence:
         """Return the reports of the last round. A node without partners gets only a fresh report of its own."""
         return self.reports if self._node.subnets.reach.has_partners else {NO_PEER: _dated(self._report(now), now)}
 
+    def of_partners(self, now: float) -> dict[NodeIdentity, Dated]:
+        """Return the last report of each partner, also of a missing one, whose failure has changed no setting."""
+        peers = self._node.inspect.known_peers(now) if self.latest else ()
+        return {x.address: self.latest[x.address] for x in peers if x.is_partner and x.address in self.latest}
+
     def trials(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, Trial]]:
         """Run a trial on this node and on ``peers``, and return the results of those that replied."""
         self._due_at = now + TRIAL_S  # the next request for a report tells the peers that all trials are over
@@ -373,9 +378,12 @@ class Evidence:
             if peer.is_partner and peer.state != "up" and not peer.is_running
         ]
         identifiers = [*self.addresses(), *filter(None, [reach.duid()])]
+        gateways = list(self.gateways(served.values()))
+        if gateways and reach.has_partners and self._routes_through_partner(now):
+            gateways = []  # this host cannot replace that partner
         return Report(
             identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s, self.settings(),
-            gateways=list(self.gateways(served.values())),
+            gateways=gateways,
         )  # fmt: skip
 
     def gateways(self, served: Iterable[SubnetReach]) -> Iterator[Gateway]:
@@ -385,7 +393,12 @@ class Evidence:
             if address := gateway_address(subnet, links):
                 told = self._node.subnets.reach.told(subnet)
                 given = {"routers": told.routers, "dns_servers": told.dns_servers}
-                yield Gateway(subnet.network, address, [role for role in given if given[role] == [address]])
+                roles = [role for role in given if given[role] == [address]]
+                yield Gateway(subnet.network, address, roles, list(told.routers))
+
+    def _routes_through_partner(self, now: float) -> bool:
+        next_hops = {link.surroundings.gateway for link in self._node.client_links()[0] if link.surroundings}
+        return not next_hops.isdisjoint(self._partner_addresses(now))
 
     def _subnet_report(
         self, subnet: SubnetReach, *, served_since: float, waits_end_at: float, pool_waits: dict[str, float], now: float

@@ -120,11 +120,13 @@ class Gateway(NamedTuple):
     """A subnet whose clients the sender can route for, and its address there.
 
     ``roles``: those of "routers" and "dns_servers" for which the sender gives its clients only that address.
+    ``routers``: what it gives them as routers.
     """
 
     network: str
     address: str
     roles: list[str]
+    routers: list[str]
 
 
 class Report(NamedTuple):

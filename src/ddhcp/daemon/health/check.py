@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 CHECKED, NO_ANSWER, ABSENT, NOT_ASKED = SERVER_STATES = ("checked", "no-answer", "absent", "not-asked")
 # This server judges these findings itself, since a peer's versions of them date from before the trial.
-_JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "settings-differ")
+_JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "router-not-redundant", "settings-differ")
 _WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
 
 Reports = Mapping[NodeIdentity, Dated]
@@ -121,13 +121,12 @@ class Check:
             *_failing_resolvers(trials),
         ]
         found += _silent_routers(trials)
-        found += self._routers_on_one_gateway(offered, reports)
         found += self._resolvers_on_one_server(trials, reports, judged)
         # Look for foreign servers only if every peer has reported its addresses. Otherwise a peer could look foreign.
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
             found += _foreign_servers(self._node, reports, self._known_servers(now), self._name)
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
-            text = f"{listed(unchecked)} did not take part. It has just failed, or runs an old release."
+            text = f"{listed(unchecked)} did not take part. The cause is a recent failure or an old release."
             found.append(finding("not-checked", text))
         found.sort(key=lambda each: each.level != FAILING)
         return {
@@ -179,25 +178,6 @@ class Check:
                     f"{each.mac}. Give one of them another address.",
                 )
 
-    def _routers_on_one_gateway(self, offered: list[Offered], reports: Reports) -> Iterator[Finding]:
-        """Report the subnets in which all servers name one server as router, although another routes too."""
-        named: dict[str, set[str]] = {}
-        for offer in offered:
-            named.setdefault(offer.network, set()).update(offer.routers)
-        for peer, dated in reports.items():
-            others = [each.report for other, each in reports.items() if other != peer]
-            with_alternative = {gateway.network for report in others for gateway in report.gateways}
-            elsewhere = {address for report in others for address in report.identifiers}  # mesh nodes share theirs
-            sole = [each for each in dated.report.gateways if named.get(each.network) == {each.address}]
-            if networks := [x.network for x in sole if x.network in with_alternative and x.address not in elsewhere]:
-                yield finding(
-                    "router-not-redundant",
-                    f"All clients in {listed(networks)} get {self._name(peer)} as their router, so they reach no other "
-                    "network while it is down. Another server routes too. Remove `routers`, so that each names "
-                    "itself, or name a virtual address (VRRP): ddhcpctl config edit",
-                    subnets=networks,
-                )
-
     def _resolvers_on_one_server(
         self, trials: Trials, reports: Reports, judged: Mapping[str, Judgement]
     ) -> Iterator[Finding]:
@@ -220,13 +200,11 @@ class Check:
         for other, dated in reports.items():
             if other != peer:
                 only_there -= set(dated.report.identifiers)
-        # A mesh node may be the DNS server of its own clients, which roam when it is down.
-        offering = [server for server in trials if server != peer or self._node.subnets.reach.has_partners]
+        # A mesh node or a gateway may be the DNS server of its own clients, which need another router when it is down.
+        is_gateway = any("routers" in gateway.roles for gateway in reports[peer].report.gateways)
+        has_own_clients = is_gateway or not self._node.subnets.reach.has_partners
+        offering = [server for server in trials if server != peer or not has_own_clients]
         offered = [offer for server in offering for offer in trials[server].offered]
-        # So may each of several gateways, whose clients get another router and DNS server together.
-        of_others = (gateway for other in reports if other != peer for gateway in reports[other].report.gateways)
-        covered = {gateway.network for gateway in of_others if gateway.roles == ["routers", "dns_servers"]}
-        offered = [offer for offer in offered if offer.network not in covered]
         dependent = [offer for offer in offered if offer.dns_servers and only_there.issuperset(offer.dns_servers)]
         return list(dict.fromkeys(offer.network for offer in dependent))
 

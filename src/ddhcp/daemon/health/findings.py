@@ -319,6 +319,14 @@ STATUS_FINDINGS: Final = (
         page="how-to/troubleshooting.md#would-failover-work",
     ),
     FindingType(
+        "router-not-redundant",
+        "Router not redundant",
+        "All clients get one DHCP server as their router, although another routes too.",
+        "Remove `routers`, name a virtual address, or list the subnet in `single-server-subnets`.",
+        Impact.FAILOVER,
+        page="how-to/mesh.md#servers-on-the-gateways",
+    ),
+    FindingType(
         "relay-dropped",
         "Relay agent rejected",
         "Messages from a relay agent were rejected in the last ten minutes.",
@@ -591,14 +599,6 @@ CHECK_FINDINGS: Final = (
         "No host answers ARP for a router's address.",
         "Start the router, or correct `routers`.",
         Impact.WRONG_ANSWERS,
-    ),
-    FindingType(
-        "router-not-redundant",
-        "Router not redundant",
-        "All clients get one DHCP server as their router, although another routes too.",
-        "Remove `routers`, or name a virtual address.",
-        Impact.FAILOVER,
-        page="how-to/mesh.md#servers-on-the-gateways",
     ),
     FindingType(
         "no-dns-server",

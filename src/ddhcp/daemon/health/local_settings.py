@@ -101,15 +101,11 @@ def values_in(report: Report) -> dict[str, str]:
 
 
 def setting_findings(node: Node, evidence: Evidence, now: float) -> list[Finding]:
-    """Report the settings that differ between this server and its partners.
-
-    A missing partner is compared by its last report, since its failure has not removed the difference.
-    """
-    peers = node.inspect.known_peers(now) if evidence.latest else ()
-    partners = [peer.address for peer in peers if peer.is_partner and peer.address in evidence.latest]
+    """Report the settings that differ between this server and its partners."""
+    partners = evidence.of_partners(now)
     if not partners:
         return []
-    servers = [(node_name(node, peer), _settings_in(evidence.latest[peer].report)) for peer in partners]
+    servers = [(node_name(node, peer), _settings_in(dated.report)) for peer, dated in partners.items()]
     servers.append((node_name(node, node.inspect.address), evidence.settings()))
     by_key: dict[str, list[tuple[str, LocalSetting]]] = {}
     for name, settings in sorted(servers):  # so that all servers use the same words

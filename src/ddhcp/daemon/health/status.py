@@ -33,7 +33,7 @@ from .rivals import blame_rivals, rival_findings, rivals_on_client_links
 from .sources import AlertSender, Daemon
 from .stop_safety import stop_safety
 from .subnet_redundancy import SubnetRedundancy
-from .subnets import disagreements, subnet_findings
+from .subnets import disagreements, sole_routers, subnet_findings
 from .unserved_clients import service_findings
 
 if TYPE_CHECKING:
@@ -130,6 +130,7 @@ class Health:
         found += [*disagreements(node, now), *setting_findings(node, self._cluster.evidence, now)]
         found += [*rival_findings(node, now), *own_address_findings(node, daemon.addresses)]
         found += self.subnets.findings(self._host.shared_config.effective.settings, now)
+        found += sole_routers(node, self._cluster.evidence, self._host.shared_config.effective.settings, now)
         judged = self.subnets.judgements(now).values()
         admitted = admission(node, judged)
         found += admitted.findings()
