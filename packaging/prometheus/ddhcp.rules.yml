@@ -255,6 +255,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: No device is admitted"
           description: "Every served subnet admits only devices with a reservation, and there is none. Reserve addresses, or remove reservations-only or only from a subnet."
+      - alert: DdhcpRouterNotRedundant
+        expr: ddhcp_problem{name="router-not-redundant"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Router not redundant"
+          description: "All clients get one DHCP server as their router, although another routes too. Remove routers, name a virtual address, or list the subnet in single-server-subnets."
       - alert: DdhcpRelayDropped
         expr: ddhcp_problem{name="relay-dropped"} == 1
         for: 5m
