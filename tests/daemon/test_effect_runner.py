@@ -241,7 +241,7 @@ def test_a_hanging_commit_counts_as_a_failure_until_it_completes(
 
 
 def test_a_late_commit_is_no_recovery_but_timely_trials_are(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    durations = [7.0, 0.1, 7.0, 0.1, 0.1, 0.1, 0.1, 0.1]
+    durations = [7.0, 0.1, 3.0, 0.1, 0.1, 0.1, 0.1, 0.1]
     note = Pace.note
     monkeypatch.setattr(Pace, "note", lambda pace, seconds: note(pace, durations.pop(0)))
     monkeypatch.setattr("ddhcp.store.pace.MAX_TRIAL_GAP_S", 0.0)
@@ -255,7 +255,7 @@ def test_a_late_commit_is_no_recovery_but_timely_trials_are(tmp_path: Path, monk
             harness.runner.flush()
             seen.append(harness.runner.slowness)
     assert seen == ["the disk is too slow"] * 7 + [None]
-    assert harness.script.events[1:] == [e.Slowness(True), e.Slowness(False)]
+    assert harness.script.events[1:] == [e.Slowness(True, 7), e.Slowness(True, 3), e.Slowness(False)]
     assert harness.sent == [ack(1)]
 
 

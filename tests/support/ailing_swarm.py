@@ -32,7 +32,7 @@ class Machine:
         self.swarm, self.number = swarm, number
         self.sync_s, self.loss, self.paused_until = 0.002, 0.0, 0.0
         self.outbox, self.pace = HostOutbox(self), Pace()
-        self.is_writable, self.is_slow, self.is_starved = True, False, False
+        self.is_writable, self.slowness, self.is_starved = True, e.Slowness(False), False
         self.is_all_written = True
         self.send = self.tell = partial(swarm._perform, number)
         self.node_stopped = partial(swarm.stopped.add, number)
@@ -119,9 +119,10 @@ class Machine:
             self._begin([], [], self.sync_s)
 
     def _report(self, is_writable):
-        if self.is_slow != (self.pace.is_slow or self.is_starved):
-            self.is_slow = not self.is_slow
-            self.feed(e.Slowness(self.is_slow))
+        slowness = e.Slowness(True) if self.is_starved else e.Slowness(self.pace.is_slow, self.pace.slow_commit_s)
+        if self.slowness != slowness:
+            self.slowness = slowness
+            self.feed(slowness)
         if self.is_writable != is_writable:
             self.is_writable = is_writable
             self.feed(e.StoreHealth(is_writable))
@@ -197,6 +198,7 @@ class Device:
 class AilingMesh(VirtualSwarm):
     """Nodes with a client network each. A device that gets the address of another fails the test."""
 
+    has_sync_cable = False  # the servers' messages avoid the cables that lose packets
     full_disks = ()  # the nodes whose stores have room only for renewals
 
     def __init__(self, nodes, config=SMALL_POOL, *, seed=0, **settings):
@@ -213,8 +215,13 @@ class AilingMesh(VirtualSwarm):
         self.machines[number].after(0, self.machines[number].feed, event)
 
     def _carry(self, sender, receiver, data, *, is_multicast):
-        if not self.cut(sender, receiver) and not self.machines[sender].loses():
-            self.machines[receiver].receive(e.SwarmReceived(data, self.addresses[sender], is_multicast))
+        if self.cut(sender, receiver):
+            return
+        event = e.SwarmReceived(data, self.addresses[sender], is_multicast)
+        if self.has_sync_cable:
+            self.after(self.delay_s, self.feed, receiver, event)
+        elif not self.machines[sender].loses():
+            self.machines[receiver].receive(event)
 
     def _note_ack(self, message):
         if not self.machines[self.answers[-1].node].loses():

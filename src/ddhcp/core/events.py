@@ -405,6 +405,7 @@ class Slowness:
     """The disk or the CPU has become too slow for timely answers, or has recovered."""
 
     is_slow: bool
+    commit_s: int = 0  # how long a commit takes if the disk is the cause; the event is repeated when that changes
 
 
 Event = (

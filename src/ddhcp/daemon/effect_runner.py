@@ -87,6 +87,7 @@ class EffectRunner(Outbox):
         self.store_error: str | None = None
         self.slowness: str | None = None
         self._is_starved = False
+        self._commit_s = 0  # as last reported to the node
         self.handling = Histogram(HANDLING_BOUNDS_S)
 
     def feed(self, event: e.Event, now: float) -> None:
@@ -189,24 +190,27 @@ class EffectRunner(Outbox):
         self._is_starved = is_starved
 
     def _review_slowness(self) -> None:
-        """Notify the node when the machine becomes slow or recovers."""
+        """Notify the node when the machine becomes slow, changes its pace or recovers."""
         was_slow = self.slowness is not None
-        if self._is_starved:  # commits are then late too
-            self.slowness = _STARVED
-        else:
-            self.slowness = _SLOW_DISK if self._committer.is_slow else None
-        if was_slow == (self.slowness is not None):
+        commit_s = 0 if self._is_starved else self._committer.slow_commit_s  # starvation makes commits late too
+        is_slow = self._is_starved or commit_s > 0
+        if is_slow == was_slow and commit_s == self._commit_s:
             return
-        if was_slow:
-            self._log.write(logging.WARNING, "server-timely")
+        self._commit_s = commit_s
+        if is_slow:
+            self.slowness = _STARVED if self._is_starved else _SLOW_DISK
         else:
+            self.slowness = None
+            self._log.write(logging.WARNING, "server-timely")
+        if not was_slow:
             self._log.write(logging.ERROR, "server-slow", {"because": self.slowness})
-        self.feed_guarded(e.Slowness(not was_slow), boot_time())
+        self.feed_guarded(e.Slowness(is_slow, commit_s), boot_time())
 
     def node_was_reset(self) -> None:
         super().node_was_reset()
         self.store_error = None  # as the node now assumes, so that a lasting fault is reported to it again
         self.slowness = None
+        self._commit_s = 0
 
     def _on_failed(self, error: str, withheld: int, now: float) -> None:
         """Count a failed lease store commit and its ``withheld`` datagrams, and log it."""

@@ -7,6 +7,7 @@ commit is in flight at a time, and all changes that arrive meanwhile share the n
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import time
 from collections.abc import Iterable
@@ -61,7 +62,7 @@ class Committer:
         self._began_at = 0.0
         self.dropped = 0  # effects beyond ``MAX_WAITING``
         self.failure = ""
-        self._was_slow = False  # at the latest result
+        self._slow_commit_s = 0  # at the latest result
         self.is_full = False
         self.durations = Histogram(COMMIT_BOUNDS_S)
         handover = store.hand_over()
@@ -91,9 +92,10 @@ class Committer:
         return self._in_flight is not None and time.monotonic() - self._began_at > STALLED_AFTER_S
 
     @property
-    def is_slow(self) -> bool:
-        """Whether the disk is too slow, judged by the earlier commits or by the current one."""
-        return self._was_slow or (self._in_flight is not None and time.monotonic() - self._began_at > SLOW_AFTER_S)
+    def slow_commit_s(self) -> int:
+        """How long commits take, judged by the earlier ones or by the current one; 0 unless the disk is too slow."""
+        running_s = 0.0 if self._in_flight is None else time.monotonic() - self._began_at
+        return max(self._slow_commit_s, math.ceil(running_s)) if running_s > SLOW_AFTER_S else self._slow_commit_s
 
     def put(self, rows: Iterable[StoreEffect], waiting: Iterable[Effect]) -> None:
         """Queue lease database rows for commit, with the replies and other actions (``waiting``) that need them."""
@@ -159,7 +161,7 @@ class Committer:
             self._in_flight = None
         if self._unwritten:
             batch.rows = self._unwritten | batch.rows
-        self._was_slow = result.is_slow
+        self._slow_commit_s = result.slow_commit_s
         self.is_full = result.is_full
         batch.error = result.error
         batch.is_recreated = result.is_recreated

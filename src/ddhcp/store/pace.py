@@ -10,10 +10,11 @@ MAX_TRIAL_GAP_S = 30.0
 
 
 class Pace:
-    """``trial_gap_s``: for how long a slow disk may be idle before a trial commit shows whether it has recovered."""
+    """Follows the durations of one store's commits."""
 
     def __init__(self) -> None:
-        self.trial_gap_s = MIN_TRIAL_GAP_S
+        self.trial_gap_s = MIN_TRIAL_GAP_S  # a slow disk that is idle for so long gets a trial commit
+        self._last_late_s = 0.0
         self._late_s = 0.0
         self._timely = 0
 
@@ -22,12 +23,18 @@ class Pace:
         """Whether commits have been late, and too few have been timely since."""
         return self._late_s > SLOW_AFTER_S
 
+    @property
+    def slow_commit_s(self) -> int:
+        """How long the latest late commit took, or 0 unless the disk is slow."""
+        return round(self._last_late_s) if self.is_slow else 0
+
     def note(self, seconds: float) -> None:
         """Record the duration of a successful commit."""
         # A real commit has to wait for a trial, so trials leave the disk idle for most of the time.
         self.trial_gap_s = min(MAX_TRIAL_GAP_S, max(MIN_TRIAL_GAP_S, 3 * seconds))
         if seconds > TIMELY_S:
             self._late_s += seconds
+            self._last_late_s = seconds
             self._timely = 0
         else:
             self._timely += 1

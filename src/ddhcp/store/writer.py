@@ -40,14 +40,14 @@ class CommitResult(NamedTuple):
     """The outcome of a lease database commit, as reported by the writer.
 
     ``is_retry``: it held no new batch. ``error``: None on success. ``is_recreated``: the store was recreated.
-    ``seconds``: its duration. ``is_slow``: see :class:`Pace`. ``is_full``: the store has room only for renewals.
+    ``seconds``: its duration. ``slow_commit_s``: see :class:`Pace`. ``is_full``: there is room only for renewals.
     """
 
     is_retry: bool
     error: str | None
     is_recreated: bool
     seconds: float
-    is_slow: bool = False
+    slow_commit_s: int = 0
     is_full: bool = False
 
 
@@ -214,9 +214,10 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
         return
     store = take_over(marshal.loads(handover))
     unwritten: list[StoreEffect] = []
+    error = None
     pace = Pace()
     while True:
-        gap_s = RETRY_S if unwritten else _trial_gap_s(store, pace)
+        gap_s = _trial_gap_s(store, pace) if error is None else RETRY_S
         is_retry = gap_s is not None and not select.select([sock], [], [], gap_s)[0]
         if not is_retry:
             message = _receive(sock)
@@ -228,7 +229,7 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
         if error is None:
             unwritten = []
         with contextlib.suppress(BrokenPipeError):  # the next receive detects the disconnect
-            sock.send(marshal.dumps((is_retry, error, is_recreated, seconds, pace.is_slow, store.is_full)))
+            sock.send(marshal.dumps((is_retry, error, is_recreated, seconds, pace.slow_commit_s, store.is_full)))
     if unwritten:
         _commit(store, unwritten, pace)
     store.disconnect()

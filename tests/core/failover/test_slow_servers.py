@@ -9,8 +9,10 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
+from ddhcp.core.clients.admission.load_balancing import LAST_AFTER_LOSS
 from ddhcp.daemon.runtime.starvation import Starvation
 from support.ailing_swarm import AilingLan, AilingMesh
+from support.virtual_lan import FIRST_SERVER
 
 FAULTS = {
     "slow disk": lambda machine: setattr(machine, "sync_s", 7),
@@ -46,11 +48,11 @@ def test_newcomers_get_the_free_addresses_of_a_sick_partner(fault, sick):
     assert lan.losses() == 0
 
 
-def answers_late(lan, number):
-    """Return whether a server delays all the devices that reach only this server, which must still serve them."""
-    devices = lan.come(6, at=number, then_s=2)
-    assert longest_wait_s(devices) < 3, "before any retransmission"
-    return min(device.waited_s for device in devices) > 1
+def chosen_servers(lan):
+    """Return the servers that new devices select, none of which must have to retransmit."""
+    devices = lan.come(8, then_s=2)
+    assert longest_wait_s(devices) < 3
+    return {device.lease.server_identifier - FIRST_SERVER for device in devices}
 
 
 def lose_server_messages(lan):
@@ -67,50 +69,73 @@ def miss_a_discover(lan, number):
     lan.run_for(3)
 
 
-@pytest.mark.parametrize("sick", [0, 1])
-def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick):
+@pytest.mark.parametrize("has_sync_cable", [False, True])
+@pytest.mark.parametrize(("sick", "loss"), [(0, 0.5), (1, 0.5), (1, 0.8)])
+def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick, loss, has_sync_cable):
     lan = AilingLan(2, pool=Pool(0x0A000080, 25, 4), spare_leases=56)
-    lan.machines[sick].loss = 0.5
-    lan.come(15, then_s=200)  # the server notices its loss, and remembers it through a quiet time
+    lan.has_sync_cable = has_sync_cable
+    lan.machines[sick].loss = loss
+    lan.come(20, then_s=200)  # the server notices its loss, and remembers it through a quiet time
     assert longest_wait_s(lan.come(30, then_s=3)) < 3, "before any retransmission"
 
 
-@pytest.mark.parametrize("suspects", [(0,), (0, 1)])
-def test_a_server_that_missed_a_discover_answers_late_until_the_loss_ends(suspects):
+def test_a_server_that_missed_a_discover_offers_last_until_it_has_heard_many():
     lan = AilingLan(2)
-    lose_server_messages(lan)
-    for number in suspects:
-        miss_a_discover(lan, number)
-    assert tuple(number for number in (0, 1) if answers_late(lan, number)) == suspects
-    lan.cut = lambda _sender, _receiver: False
-    lan.run_for(65)
-    assert not answers_late(lan, 0)
+    miss_a_discover(lan, 0)
+    for _ in range(LAST_AFTER_LOSS // 8):
+        assert chosen_servers(lan) == {1}
+    assert chosen_servers(lan) == {0, 1}
 
 
-def test_a_server_that_missed_a_discover_does_not_wait_for_a_dead_partner():
+def test_two_servers_that_missed_a_discover_do_not_keep_waiting_for_each_other():
     lan = AilingLan(2)
-    lose_server_messages(lan)
+    for device in [lan.come(1, at=number, gap_s=0, then_s=0)[0] for number in (0, 1)]:
+        device.servers = [0, 1]
+    lan.run_for(3)
+    assert longest_wait_s(lan.come(6, then_s=2)[1:]) < 1
+
+
+def test_a_server_that_missed_a_discover_waits_only_once_for_a_dead_partner():
+    lan = AilingLan(2)
     miss_a_discover(lan, 0)
     lan.stopped.add(1)
     lan.run_for(30)
-    assert not answers_late(lan, 0)
+    assert [round(device.waited_s) for device in lan.come(4, then_s=2)] == [1, 0, 0, 0]
 
 
-def test_a_missed_discover_counts_only_during_loss_between_the_servers():
+def test_a_server_still_offers_last_after_a_retransmitted_request():
     lan = AilingLan(2)
+    (device,) = lan.come(1, at=0, gap_s=0, then_s=0)
+    device.servers = []  # its first REQUEST is lost
     miss_a_discover(lan, 0)
-    assert not answers_late(lan, 0)
+    device.servers = [0]
+    lan.run_for(12)
+    assert device.lease
+    assert chosen_servers(lan) == {1}
+
+
+def test_loss_between_the_servers_makes_neither_offer_last():
+    lan = AilingLan(2)
     lose_server_messages(lan)
-    assert not answers_late(lan, 0)
+    assert chosen_servers(lan) == {0, 1}
+    assert longest_wait_s(lan.devices.values()) < 1
 
 
 def test_a_repeated_request_is_no_missed_discover():
     lan = AilingLan(2)
-    lose_server_messages(lan)
     (device,) = lan.come(1, gap_s=0, then_s=0)
     device.servers = [0, 0, 1, 1]
     lan.run_for(3)
-    assert not any(answers_late(lan, number) for number in (0, 1))
+    assert chosen_servers(lan) == {0, 1}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("slower", [0, 1])
+def test_the_quicker_of_two_slow_partners_serves_the_newcomers(slower):
+    lan = AilingLan(2, pool=Pool(0x0A000080, 25, 32))
+    lan.machines[slower].sync_s, lan.machines[1 - slower].sync_s = 12, 3
+    lan.come(4, then_s=40)
+    assert longest_wait_s(lan.come(10, gap_s=5, then_s=10)) < 8, "two commits of the quicker server"
 
 
 def test_a_slow_server_seems_dead_until_its_disk_recovers():

@@ -26,7 +26,7 @@ REVIEW_S: Final = 1.0  # between two looks at the partners, while this node is s
 
 
 class GivingWay(Component):
-    """Sets ``Context.can_commit`` and ``Context.is_slow``. ``join_swarm`` greets the peers after a silence."""
+    """Sets ``Context.can_commit``, ``is_slow`` and ``commit_s``. ``join_swarm`` greets the peers after a silence."""
 
     def __init__(
         self,
@@ -53,6 +53,9 @@ class GivingWay(Component):
 
     def on_slowness(self, event: Slowness, now: float) -> None:
         """Note whether the machine is slow."""
+        self._context.commit_s = event.commit_s
+        if event.is_slow == self._context.is_slow:
+            return
         self._context.is_slow = event.is_slow
         self._slow_since = now
         self._reviewed_at = now

@@ -99,9 +99,6 @@ class Peer:
     has_failed: bool = False  # it has acknowledged nothing since it became unreachable; outlasts that reset
     failed_at: float = -math.inf  # when it last became unreachable
     silent_since: float = math.inf  # includes its silence before this node's start; infinity once it is heard
-    # The latest period in which replication to it has needed retransmissions.
-    lossy_since: float = -math.inf
-    lossy_until: float = -math.inf
 
     # What the store says about it, membership/persisted_peers.py.
     # Until then it counts as active without a message; a beacon prolongs that, a HELLO ends it.

@@ -45,7 +45,6 @@ _DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
 _DHCP6_PORT: Final = 547
 FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner is forgotten if it is still down this long after its wait
 SLOT_ALONE: Final = 32  # the prefix length of an entry in HELLO that is an IPv6 address of its sender
-LOSSY_HEARTBEATS: Final = 12  # a path counts as lossy for so many heartbeat intervals after a retransmission
 
 
 def is_own_slot(served: ServedLink) -> bool:
@@ -142,12 +141,6 @@ class FailureDetector(Component):
         return None
 
     # --- reachability -----------------------------------------------------------------------------
-
-    def on_retransmission(self, peer: Peer, now: float) -> None:
-        """Begin or prolong the period in which the path to a peer counts as lossy."""
-        if now >= peer.lossy_until:
-            peer.lossy_since = now
-        peer.lossy_until = now + LOSSY_HEARTBEATS * self._context.config.heartbeat_s
 
     def on_unacknowledged(self, peer: Peer, now: float) -> None:
         """Mark a peer as unreachable, because it has stopped or does not acknowledge replication messages."""

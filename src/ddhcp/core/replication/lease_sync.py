@@ -461,8 +461,6 @@ class Channels(Component):
     def _on_timeout(self, channel: Channel, now: float) -> None:
         """Send a heartbeat or retransmit. After the last attempt, the peer becomes unreachable."""
         channel.sent_at = now
-        if channel.in_flight:
-            self._detector.on_retransmission(channel.peer, now)
         if not channel.in_flight:
             channel.in_flight.append([])  # an empty segment, which the peer must acknowledge
         elif not channel.peer.is_unreachable:

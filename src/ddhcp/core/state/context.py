@@ -129,6 +129,7 @@ class Context:
         self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
         self.is_slow = False
+        self.commit_s = 0  # how long a commit takes, while the disk is slow
         self.started_at = 0.0
         self.previous_claims_until = LONG_AGO
         self.absence = Absence()

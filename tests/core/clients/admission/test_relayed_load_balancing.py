@@ -105,6 +105,7 @@ def test_the_split_resumes_when_the_relay_forwards_to_both_again():
 def test_the_split_resumes_as_soon_as_a_client_selects_the_partner():
     sites = Sites()
     sites.boot(16, [0])
+    sites.forward(discover(5000, giaddr=HALL), [0])
     sites.forward(request(5000, giaddr=HALL, o50=HALL + 900, o54=sites.client_link(1).address), [0])
     assert_split(sites.boot(24))
 

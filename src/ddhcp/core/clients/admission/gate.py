@@ -162,6 +162,7 @@ class Admission(Component):
         """Return whether a REQUEST in the SELECTING state names this server (RFC 2131 4.3.2)."""
         request = exchange.request
         if not self._policies.names_other_server(request, exchange.policy):
+            self._load_balancer.on_self_selected(exchange, now)
             return True
         self._load_balancer.on_server_selected(exchange, request.server_identifier or 0, now)
         self._load_balancer.note_served_elsewhere(request.requested_address or NO_ADDRESS, now)

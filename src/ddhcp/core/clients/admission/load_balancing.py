@@ -7,6 +7,9 @@ the delay runs out, the preferred server has *missed* that client.
 A relay agent may forward to only some of the servers, and no message says to which. So a node stops waiting for a
 partner that keeps missing a relay's clients, and now and then gives that partner another try.
 
+A client that accepts an offer depends on that server for its ACK. So a server *offers last*, even to its own clients,
+if it is slow or its link loses packets. A lost DISCOVER shows when the client's REQUEST selects a partner.
+
 A *peer* is any other node, and a *partner* is a peer that serves the same clients, for failover. Nodes list their
 client links in their HELLO messages, and so learn which peers share a link.
 """
@@ -40,6 +43,11 @@ from ..subnets.client_policy import PolicyResolver
 
 # The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
 DEFER_S: Final = 0.7
+LAST_S: Final = 2 * DEFER_S  # the delay for offering last, since the other server may first wait for this one
+# A node offers last for so many DISCOVERs after a lost one. A timer would run out where new clients are rare.
+LAST_AFTER_LOSS: Final = 32
+RETRANSMITS_AFTER_S: Final = 2.0  # a client repeats a message no sooner; RFC 2131 4.1 says 3 to 5 s
+DELAY_PER_COMMIT: Final = 0.1  # among slow servers, each waits for this fraction of the time that its commits take
 MAX_DEFERRED: Final = 4096  # deferred DISCOVERs; any more are answered at once
 MAX_ADDRESSES: Final = 1024  # addresses of other servers that are excluded from allocation
 MAX_MISSED: Final = 2  # after this many unanswered clients, a peer is skipped until its next message
@@ -70,7 +78,6 @@ class _LinkPeer:
     """A peer that serves clients on the local ``links``, and has ``addresses`` on its own client links.
 
     ``compared``: this node's and the peer's hash of the options, as they were when last compared.
-    ``heard_alone_at``: when a client last selected this partner after a DISCOVER that this node did not receive.
     """
 
     peer: Peer
@@ -78,7 +85,6 @@ class _LinkPeer:
     links: set[str] = field(default_factory=set)
     compared: tuple[bytes, bytes] = (b"", b"")
     misses: _Misses = field(default_factory=_Misses)
-    heard_alone_at: float = -math.inf
 
 
 class _DeferredMessage:
@@ -103,6 +109,7 @@ class LoadBalancer(Component):
         self._link_peers: dict[NodeIdentity, _LinkPeer] = {}  # by address on the server link
         self._relay_paths: dict[tuple[Address, NodeIdentity], _Misses] = {}  # by giaddr and partner, oldest first
         self._deferred: dict[tuple[str, tuple[int, ...], bytes], _DeferredMessage] = {}  # by ``_key``, oldest first
+        self._last_offers = 0  # how many of ``LAST_AFTER_LOSS`` remain
         self._excluded: set[Address] = set()  # the addresses of peers, which must not be leased
         # This node's own IPv6 addresses that peers might lease, as *slots*: the numbers that stand for IPv6 addresses
         # in the lease table.
@@ -194,31 +201,26 @@ class LoadBalancer(Component):
         if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
             misses = _Misses()
         delay_s = DEFER_S
-        is_impaired = self._context.is_slow or self._loses_packets(now)
-        if is_impaired and self._has_quicker_peer(now):  # that peer may first wait for this node
-            misses = _Misses()
-            delay_s = 2 * DEFER_S
+        if self._last_offers or self._context.is_slow:
+            handicap_s = self._handicap_s(now)
+            self._last_offers = max(0, self._last_offers - 1)
+            if handicap_s:
+                misses = _Misses()
+                delay_s = handicap_s
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
         self._deferred[key] = _DeferredMessage(exchange, now + delay_s, misses)
         return True
 
-    def _loses_packets(self, now: float) -> bool:
-        """Return whether the path to a partner is lossy, and this node's own link seems to be the cause.
-
-        Both partners see the loss between them, but only the one with the bad link misses DISCOVERs that the other
-        answers. A client's bad radio link hides a DISCOVER from both.
-        """
-        for server in self._link_peers.values():
-            if now < server.peer.lossy_until and server.heard_alone_at >= server.peer.lossy_since:
-                return True
-        return False
-
-    def _has_quicker_peer(self, now: float) -> bool:
-        """Return whether another server runs and is not slow."""
+    def _handicap_s(self, now: float) -> float:
+        """Return the delay with which a slow or lossy node lets a better server go first; 0 if the hash decides."""
+        if self._last_offers:  # over a lossy link, even a running partner may seem silent
+            return LAST_S
         heartbeat_s = self._context.config.heartbeat_s
-        peers = (server.peer for server in self._link_peers.values())
-        return any(not is_slow(peer) and not peer.is_silent_everywhere(heartbeat_s, now) for peer in peers)
+        running = [x.peer for x in self._link_peers.values() if not x.peer.is_silent_everywhere(heartbeat_s, now)]
+        if not running:
+            return 0.0
+        return min(LAST_S, DELAY_PER_COMMIT * self._context.commit_s) if all(map(is_slow, running)) else LAST_S
 
     def _key(self, exchange: Exchange4) -> tuple[str, tuple[int, ...], bytes]:
         """Identify a client. A switch or router may ask in several relayed subnets with one hardware address."""
@@ -289,6 +291,13 @@ class LoadBalancer(Component):
         ]
         return higher if len(higher) < 2 else _by_weight(higher, device)
 
+    def on_self_selected(self, exchange: Exchange4, now: float) -> None:
+        """Stop offering last if a client accepts that offer: the partner is dead, full, or loses DISCOVERs too."""
+        if self._last_offers:
+            latest = self._decisions.latest(exchange.chaddr)
+            if latest is None or now < latest.at + RETRANSMITS_AFTER_S:  # a later REQUEST shows only further loss
+                self._last_offers = 0
+
     def on_server_selected(self, exchange: Exchange4, server_id: int, now: float) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
         waiting = self._deferred.pop(self._key(exchange), None)
@@ -298,7 +307,7 @@ class LoadBalancer(Component):
         selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
             if waiting is None and server.peer.partner_address and not self._has_heard(exchange, now):
-                server.heard_alone_at = now
+                self._last_offers = LAST_AFTER_LOSS
             if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
             else:
