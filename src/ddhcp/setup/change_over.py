@@ -21,9 +21,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
+from ..console.phrases import counted, listed
 from ..ctl.daemon_client import Object
 from ..daemon.health.findings import FAILING
-from ..daemon.health.occurrences import counted, listed
 from ..daemon.http.acceptor import Acceptor
 from ..daemon.links.interfaces import Interface
 from ..daemon.process.service_user import SYSTEMD

@@ -20,9 +20,9 @@ from pathlib import Path
 
 from ..console.durations import duration
 from ..console.errors import StartError
+from ..console.phrases import counted, listed
 from ..core.state.lease import LEASED
 from ..ctl.formatting import safe
-from ..daemon.health.occurrences import counted, listed
 from ..daemon.shared_config import document
 from ..daemon.shared_config.entries import DENY, RESERVATION
 from ..daemon.shared_config.records import EMPTY

@@ -17,12 +17,12 @@ import time
 from pathlib import Path
 
 from ..console.errors import StartError
+from ..console.phrases import counted, listed
 from ..control_protocol import commands
 from ..control_protocol.replies import KeyRotated
 from ..ctl import join_token
 from ..ctl.formatting import safe
 from ..ctl.key_commands import new_secret
-from ..daemon.health.occurrences import counted, listed
 from ..daemon.http.tokens import read_tokens
 from ..daemon.process.former_key import FormerKey
 from ..daemon.process.swarm_keys import key_files, signing_secret

@@ -14,12 +14,12 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
+from ..console.phrases import counted, listed
 from ..control_protocol import commands
 from ..ctl import join_token
 from ..ctl.daemon_client import Object
 from ..ctl.formatting import safe
 from ..daemon.health.findings import FAILING, FINDINGS
-from ..daemon.health.occurrences import counted, listed
 from ..daemon.health.subnet_redundancy import REDUNDANT
 from ..daemon.process.start_notes import dashboard_url
 from ..daemon.process.swarm_keys import signing_secret

@@ -96,9 +96,9 @@ class ReachInspection(Component):
     def is_abandoned(self, scope: ScopeNumber) -> bool:
         """Return whether an IPv4 subnet only remains in the pool, as nobody configures or serves it any more."""
         count = len(self._context.config.policy.subnets)
-        # The home prefix, scope 0, outlasts a renumbering. It has been replaced once all served links lie elsewhere.
-        at_home = [link.address in self._leases.plan.network_of(scope) for link in self._context.served]
-        is_configured = scope <= count if scope else not (count and at_home) or any(at_home)
+        is_configured = scope <= count
+        if not scope and count and self._context.served:  # the home prefix outlasts a renumbering of all served links
+            is_configured = any(link.address in self._leases.plan.network_of(scope) for link in self._context.served)
         address = self._leases.plan.address_in(scope)
         return not is_configured and address not in self._context.served_addresses and not self.serving(address)
 

@@ -97,7 +97,6 @@ class Inspection(Component):
         self._partners = components.partners
         self._redundancy = RedundancyInspection(components)
         self.forecast = ForecastInspection(components, self._redundancy.waits)
-        self._channels = components.channels
         self._claims = components.claims
         self._policies = components.policies
 

@@ -10,9 +10,9 @@ from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from ...console.durations import duration
+from ...console.phrases import MAX_NAMED, listed
 from ..health.device_names import device_text
 from ..health.findings import FAILING, FINDINGS
-from ..health.occurrences import MAX_NAMED, listed
 from .episodes import NEW_DEVICE, Alert
 from .known_devices import NewDevice
 from .outbox import MAX_DEVICES

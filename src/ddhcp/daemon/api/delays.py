@@ -18,6 +18,7 @@ from itertools import islice
 from operator import or_
 from typing import Final
 
+from ...console.phrases import counted, listed
 from ...control_protocol import commands
 from ...core import Node
 from ...core.address_set import AddressSet
@@ -29,7 +30,6 @@ from ...core.pool import FIRST_SLOT
 from ...core.state.address_plan import AddressPlan
 from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import Address, ScopeNumber
-from ..health.occurrences import counted, listed
 from ..health.redundancy import label, labels
 from ..health.remedies import Remedy
 from ..health.waits import advice, describe_waits, running_waits

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Address, IPv6Network
 from typing import Any, Final
 
+from ...console.phrases import listed
 from ...core import Node
 from ...core.compat.shared_settings import ignores_shared_failover, rejects_unused_ranges
 from ...core.ipv6.prefix import ANY_LINK, Prefix
@@ -23,7 +24,6 @@ from ...settings import dhcp, failover
 from ...settings.families import is_inside
 from ...settings.value_types import excerpt
 from ...swarm import MAX_NAME_BYTES
-from ..health.occurrences import listed
 from ..shared_config.entries import RESERVATION, is_equivalent, reserved_address, try_parse
 from ..shared_config.records import IPV6, Changes, Values
 from .arguments import RequestError

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from ...console.durations import duration, is_endless
+from ...console.phrases import listed
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.bindings import lease_time
@@ -24,7 +25,6 @@ from ...core.state.decision_log import Decision
 from ...core.views import BlockView, Totals
 from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
-from ..health.occurrences import listed
 from ..health.waits import why_reserved_is_withheld, why_withheld
 from ..rows import address_text, block_row, holder_text, mac_text, node_text
 

@@ -16,6 +16,7 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from ...console.durations import duration
+from ...console.phrases import MAX_NAMED
 from ...core import Node, dotted
 from ...core.authority.waits import SERVED_ALONE
 from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
@@ -25,7 +26,6 @@ from ...primitives.identifiers import NodeIdentity
 from ..cluster.evidence import Evidence
 from ..cluster.reports import Absentee
 from ..health.muted import MUTED
-from ..health.occurrences import MAX_NAMED
 from ..health.redundancy import label, labels, takeover_needs, wait_s
 from ..health.waits import verdict_text, wait_rows
 from ..rows import address_text

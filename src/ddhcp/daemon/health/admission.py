@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
+from ...console.phrases import listed
 from ...core import Node
 from ...core.policy import KNOWN
-from .occurrences import Finding, finding, listed
+from .occurrences import Finding, finding
 from .subnet_redundancy import Judgement
 
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
+from ...console.phrases import MAX_NAMED, listed
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS
 from ...core.membership.foreign_servers import server_text
@@ -23,7 +24,7 @@ from ..cluster.reports import Offered, Trial
 from ..links.other_servers import THIS_MACHINE
 from ..runtime.deferred import Deferred
 from .findings import FAILING, WARNING
-from .occurrences import MAX_NAMED, Finding, finding, listed, worst_level
+from .occurrences import Finding, finding, worst_level
 from .rivals import acceptance
 from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
 from .subnets import node_name

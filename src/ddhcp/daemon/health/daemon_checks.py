@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv6Address
 
 from ...console.durations import duration
+from ...console.phrases import MAX_NAMED, counted, listed
 from ...core import Node
 from ...core.pool import Pool
 from ...core.state.blocks import BlockState
@@ -18,7 +19,7 @@ from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
 from ..rows import UNKNOWN, address_text
 from .findings import FAILING, SHORTAGES, Impact
-from .occurrences import MAX_NAMED, Finding, counted, finding, listed
+from .occurrences import Finding, finding
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
@@ -209,8 +210,9 @@ def _store(daemon: DaemonState) -> Iterable[Finding]:
             "server may soon be unable to store leases.",
         )
     if daemon.slowness is not None and daemon.store_error in (None, daemon.slowness):
-        name, effect = ("store-failing", "gives way to its partner") if daemon.store_error else ("server-slow", "lags")
-        yield finding(name, f"This server {effect}, because {daemon.slowness}. Repair or relieve the machine.")
+        name = "store-failing" if daemon.store_error else "server-slow"  # slowness is the error of a silent server
+        effect = "gives way to its partner" if daemon.store_error else "answers late"
+        yield finding(name, f"This server {effect}, because {daemon.slowness}. Repair the machine, or reduce its load.")
     elif daemon.only_renews:
         text = "The disk is full, so this server only renews leases, and writes no history. Free some space."
         yield finding("store-failing", text, impact=Impact.NEW_DEVICES)

@@ -12,11 +12,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from ...console.durations import at_most, is_endless
+from ...console.phrases import listed
 from ...core import Node
 from ...core.views import RedundancyView, ReplicaPeerView
 from .admission import Admission
 from .findings import FAILING, WARNING, Impact
-from .occurrences import Finding, listed
+from .occurrences import Finding
 from .redundancy import labels
 from .subnet_redundancy import PROVEN, UNPROVEN, UNREADY, Judgement
 

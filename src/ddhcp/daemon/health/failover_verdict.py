@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+from ...console.phrases import counted
 from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import RedundancyView
 from ...settings import Settings
 from .findings import FAILING, WARNING
-from .occurrences import counted
 from .redundancy import is_lone_mesh_node
 from .subnet_redundancy import SINGLE, UNPROVEN, UNUSED, Judgement, single_by_accident, unserved
 

@@ -1,12 +1,13 @@
-"""Report the missing nodes of a mesh. A dead node looks like one beyond a split, so only the smaller side sees one."""
+"""Report the missing nodes of a mesh. A dead node looks cut off, so only the smaller side reports a split."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ...console.phrases import listed
 from ...control_protocol import commands
 from ..cluster.mesh_nodes import MeshNodes, peer_label
-from .occurrences import Finding, finding, listed
+from .occurrences import Finding, finding
 from .remedies import Remedy
 
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
+from ...console.phrases import counted, listed
 from ...core import Node
 from ...primitives.digests import blake2b
 from ...settings import Setting, Settings, failover, names, schema, scopes
@@ -17,7 +18,7 @@ from ..cluster.evidence import Evidence
 from ..cluster.reports import LocalSetting, Report
 from ..shared_config.manager import ConfigManager
 from .config_status import HOST_KEYS
-from .occurrences import Finding, counted, finding, listed
+from .occurrences import Finding, finding
 from .subnets import node_name
 
 ON: Final = "on"

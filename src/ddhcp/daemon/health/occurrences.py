@@ -1,18 +1,17 @@
-"""Build a ``Finding``: a fault or risk that exists now, of a type that ``findings.py`` defines. Also text helpers."""
+"""Build a ``Finding``: a fault or risk that exists now, of a type that ``findings.py`` defines."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from ...console.phrases import MAX_NAMED
 from .findings import FAILING, FINDINGS, WARNING, Impact
 from .remedies import Remedy
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
-
-MAX_NAMED = 4  # subnets, peers or clients in one message
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,17 +76,6 @@ def finding(
         impact=impact or FINDINGS[name].impact,
         causes=causes,
     )
-
-
-def counted(number: int, singular: str, plural: str = "") -> str:
-    """Format a number with its noun: "1 client", "1,200 clients"."""
-    return f"{number:,} {singular if number == 1 else plural or singular + 's'}"
-
-
-def listed(names: Sequence[str], total: int = 0) -> str:
-    """Join the first few names, and count the rest: "a, b, c, d and 3 more". ``total``: if ``names`` is only a part."""
-    more = max(total, len(names)) - MAX_NAMED
-    return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 
 
 def worst_level(findings: Iterable[Finding]) -> str:

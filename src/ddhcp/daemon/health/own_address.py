@@ -6,10 +6,11 @@ from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address
 from itertools import islice
 
+from ...console.phrases import MAX_NAMED
 from ...core import Node
 from ...primitives.identifiers import Address
 from ..links.own_addresses import OwnAddress
-from .occurrences import MAX_NAMED, Finding, finding
+from .occurrences import Finding, finding
 
 
 def own_address_findings(node: Node, addresses: Sequence[OwnAddress]) -> Iterator[Finding]:

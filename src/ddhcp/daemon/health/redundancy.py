@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from ...console.durations import at_most, duration, is_endless
+from ...console.phrases import listed
 from ...control_protocol import commands
 from ...core import Node
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
@@ -26,7 +27,7 @@ from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
 from .findings import Impact
 from .muted import MUTED
-from .occurrences import Finding, finding, listed
+from .occurrences import Finding, finding
 from .remedies import Remedy
 from .waits import time_left, wait_findings, wait_rows
 

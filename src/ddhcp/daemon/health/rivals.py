@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from ...console.phrases import MAX_NAMED, counted, listed
 from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.membership.foreign_servers import MAX_WINS, ForeignServerView, server_text
@@ -16,7 +17,7 @@ from ...core.membership.rivals import RivalView
 from ...core.views import PeerView
 from ..rows import address_text
 from .device_names import device_text
-from .occurrences import MAX_NAMED, Finding, counted, finding, listed
+from .occurrences import Finding, finding
 from .remedies import Remedy
 
 _ABOUT_ABSENCE = (

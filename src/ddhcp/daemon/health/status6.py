@@ -6,12 +6,13 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from ...console.phrases import MAX_NAMED, listed
 from ...core import Node
 from ...core.inspection.prefix_pools import prefix_pool_faults
 from ...core.ipv6.prefix import BITS
 from ...core.views import RedundancyView, SlotTotals
 from ..logs.recent import RecentEvents
-from .occurrences import MAX_NAMED, Finding, finding, listed
+from .occurrences import Finding, finding
 from .subnets import exhaustion
 from .subnets6 import usage_fields
 from .unserved_clients import service_findings

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from ...console.phrases import counted, listed
 from ...core import Node
 from ...core.authority.partners import NORMAL
 from ...core.views import RedundancyView
 from ..cluster.evidence import Evidence
 from .muted import MUTED
-from .occurrences import counted, listed
 from .redundancy import labels, wait_s
 from .subnet_redundancy import PROVEN, UNPROVEN, Judgement
 

@@ -20,6 +20,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from ...console.phrases import MAX_NAMED, counted, listed
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
 from ...primitives.identifiers import NO_PEER, NodeIdentity
@@ -29,7 +30,7 @@ from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated
 from ..cluster.reports import NEVER, Answer, SubnetReport
 from .findings import WAITS
 from .muted import MUTED
-from .occurrences import MAX_NAMED, Finding, counted, finding, listed
+from .occurrences import Finding, finding
 from .subnets import node_name
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from ...console.phrases import MAX_NAMED, counted, listed
 from ...core import Node
 from ...core.inspection.room import Room
 from ...core.pool import dotted
@@ -17,7 +18,7 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings import Settings, dhcp
 from ..cluster.evidence import Evidence
 from ..rows import address_text
-from .occurrences import MAX_NAMED, Finding, counted, finding, listed
+from .occurrences import Finding, finding
 from .redundancy import takeover_needs
 from .waits import taken_wait_text
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...console.durations import at_most, duration, is_endless
+from ...console.phrases import MAX_NAMED, counted, listed
 from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.authority.waits import REASONS
@@ -15,7 +16,7 @@ from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from ..rows import mac_text
 from .findings import LOST_CONTACT, SHORTAGES, Impact
-from .occurrences import MAX_NAMED, Finding, counted, finding, listed
+from .occurrences import Finding, finding
 from .redundancy import label, partners_waits
 from .remedies import Remedy
 from .subnets import networks_of, room_of, shortage_remedy, wait_subnets
@@ -71,7 +72,7 @@ def _unanswered(node: Node, found: Unserved, redundancy: RedundancyView, now: fl
     impact = Impact.NEW_DEVICES
     causes: tuple[str, ...] = SHORTAGES
     if node.inspect.is_muted:
-        cause = "this server cannot write to its disk"
+        cause = "this server cannot write to its disk in time"
         causes = ("store-failing",)
     elif not node.inspect.can_announce:
         cause = "the server link is down"

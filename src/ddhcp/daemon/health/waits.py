@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from ...console.durations import at_most, is_endless
+from ...console.phrases import MAX_NAMED, listed
 from ...control_protocol import commands
 from ...core.authority.waits import ALL_FREE, CLAIMED_BLOCKS, ENDED, LISTS_ALL, OWN_FREE, PARTNERS_FREE, REASONS
 from ...core.inspection.forecast import Forecast
@@ -23,7 +24,7 @@ from ...core.views import RedundancyView, WaitView
 from ...primitives.identifiers import Address
 from ..rows import address_text, leased_text, node_text
 from .muted import MUTED
-from .occurrences import MAX_NAMED, Finding, finding, listed
+from .occurrences import Finding, finding
 from .remedies import Remedy
 
 if TYPE_CHECKING:
