@@ -38,7 +38,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     add("--kinds", type=_kinds, default=tuple(KINDS), help="swarm types: classic, mixed, ours (default all)")
     add("--clients", type=int, default=CLIENTS_PER_NODE, help=f"clients per node (default {CLIENTS_PER_NODE})")
     add("--seeds", type=int, default=20, help="runs per configuration (default 20)")
-    add("--seed", type=int, default=901, help="the first seed (default 901)")
+    add("--seed", type=int, default=902, help="the first seed (default 902)")
     add("--jobs", type=int, default=1, help="parallel runs")
     add("--full", action="store_true", help=f"the sizes {FULL_SIZES}: hours")
     add("--results", type=Path, default=Path("build/evaluation.jsonl"), help="results file, extended by each run")
