@@ -227,7 +227,7 @@ class Components(State):
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
         )
         self.giving_way = GivingWay(self, discovery, self.absences, self.supervisor, self.join_swarm)
-        self.lowered_terms = LoweredTerms(self, channels, publisher)
+        self.lowered_terms = LoweredTerms(self, channels, publisher, orphans)
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
         self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, partners, discovery, detector, self.persisted_peers, channels)

@@ -56,6 +56,7 @@ MESH_SEEDS = {
     1006: "a returning node has stored the claim of a node that is down",
     1064: "the owner of a stored claim returns without its store",
     1119: "a node forgets a spare block, and restarts twice more",
+    1223: "a stored claim of a released block outlasts a lowering",
 }
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 

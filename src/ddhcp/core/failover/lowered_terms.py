@@ -14,6 +14,7 @@ import math
 from ..bindings.record_publisher import Publisher
 from ..compat.capabilities import keeps_mesh_terms, tells_terms
 from ..identity.peer import Peer
+from ..ownership.orphaned_blocks import Orphans
 from ..replication.lease_sync import Channels
 from ..state.component import Component, State
 from ..state.lease import LEASED
@@ -24,10 +25,11 @@ from ..state.terms import LONGEST, Seconds
 class LoweredTerms(Component):
     """Sends the partners the leases that outlast the new terms, and then marks the old terms as settled."""
 
-    def __init__(self, state: State, channels: Channels, publisher: Publisher) -> None:
+    def __init__(self, state: State, channels: Channels, publisher: Publisher, orphans: Orphans) -> None:
         super().__init__(state)
         self._channels = channels
         self._publisher = publisher
+        self._orphans = orphans
         self._sent_under: Seconds | None = None  # the terms that were in use when the longer leases were last sent
         self._due_at = math.inf
 
@@ -51,9 +53,9 @@ class LoweredTerms(Component):
             # This node still allows for the old terms at peers that tell none.
             have_all_lowered = all(self._has_lowered(channel.peer, now) for channel in self._channels.all())
             if have_all_lowered:
-                self._forget_old_terms()
+                self._forget_old_terms(now)
 
-    def _forget_old_terms(self) -> None:
+    def _forget_old_terms(self, now: float) -> None:
         """Stop allowing for new grants under the old terms, which no peer makes any more.
 
         The stored rows still cover such renewals, so a crash would prolong the longer leases, and the waits for them.
@@ -63,6 +65,9 @@ class LoweredTerms(Component):
             if lease.state is LEASED:
                 self._publisher.drop_slack(lease)
         self._times.assume_configured(longer)
+        for peer in self._peers:
+            if peer.refreshes and Peers.is_alive(peer, now):
+                self._orphans.limit_estimates(peer, now)
 
     def _settle(self, now: float) -> None:
         """Settle the old terms, once all partners have acknowledged the longer leases."""

@@ -188,7 +188,7 @@ class Orphans(Component):
                 self._table.set_expiry(block, self.leases_end_at(block))
 
     def limit_estimates(self, peer: Peer, now: float) -> None:
-        """When a mesh node is first heard or is down, let its stored and relayed claims end with its leases.
+        """Let the stored and relayed claims of a mesh node that is heard or down end within its lease time.
 
         Such a claim allows for refreshes that this node has missed. The owner may even have released the block.
         """
