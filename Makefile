@@ -69,11 +69,11 @@ $(VENV)/runtime.stamp: requirements/runtime.lock pyproject.toml
 # uv takes a fraction of pip's time, but does not read pip's configuration, which may name the only reachable index.
 $(VENV)/dev.stamp: requirements/dev.lock $(VENV)/runtime.stamp
 	@echo "Installing the development tools into $(VENV)"
-	@sed -n '/^uv==/,/[^\\]$$/p' $< >$(VENV)/uv.lock
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $(VENV)/uv.lock
-	@$(BIN)/uv pip install --quiet --python $(VENV) --require-hashes --compile-bytecode -r $< || \
-		$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $<
-	@touch $@
+	@sed -n '/^uv==/,/[^\\]$$/p' $< | tools/as-owner tee $(VENV)/uv.lock >/dev/null
+	@tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $(VENV)/uv.lock
+	@tools/as-owner $(BIN)/uv pip install --quiet --python $(VENV) --require-hashes --compile-bytecode -r $< || \
+		tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $<
+	@tools/as-owner touch $@
 
 # The wheel's dependencies, so that the tests need no network.
 build/wheels.stamp: requirements/runtime.lock requirements/dev.lock $(VENV)/dev.stamp
@@ -135,7 +135,7 @@ build/automation.stamp: requirements/automation.lock tools/debian-root $(VENV)/d
 		kubernetes-server=1.34
 	@touch $@
 
-build/image.stamp: build/compose.stamp tools/container-image $(wildcard packaging/container/*) $(SOURCES)
+build/image.stamp: build/compose.stamp tools/container-image tools/podman $(wildcard packaging/container/*) $(SOURCES)
 	@tools/unpack image
 	@echo "Building the container image"
 	@tools/container-image build/image
@@ -153,8 +153,8 @@ demo: venv ## watch a client keep its address while it roams through a mesh of t
 	@./network-test demo
 
 test: venv-dev ## run the quick tests, with real DHCP clients in network namespaces
-	@tools/unpack test || echo "Going on with the programs that this machine has."
-	@PYTHONPATH=tests $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
+	@tools/as-owner tools/unpack test || echo "Going on with the programs that this machine has."
+	@PYTHONPATH=tests tools/as-owner --stay-root $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
 test-all: ## run .ci/run with all repetitions and a fresh seed (as root; DDHCP_SEED=N repeats a run)
 	@DDHCP_REPETITIONS=1 DDHCP_SEED=$${DDHCP_SEED:-$$(shuf -i 2-999999999 -n 1)} .ci/run

@@ -90,3 +90,18 @@ def test_the_first_commands_under_sudo_give_a_lease_and_leave_no_file_of_root(is
     assert result.stderr.count(".venv is built first") == 1
     owner = pwd.getpwnam("nobody").pw_uid
     assert [path for path in clone.rglob("*") if path.lstat().st_uid != owner] == []
+
+
+@pytest.mark.slow
+def test_make_test_under_sudo_runs_as_root_and_leaves_no_file_of_root_even_if_it_fails(clone: Path) -> None:
+    add_program(clone, "pip", "mktemp -p .venv")
+    add_program(clone, "tests", "mkdir .pytest_cache; id -u >.pytest_cache/user; false")
+    stand_ins = """
+        mkdir -p src/ddhcp .venv/bin; touch .venv/runtime.stamp
+        for program in .venv/bin/pip .venv/bin/uv tools/unpack; do cp ../bin/pip $program; done
+        cp ../bin/tests .venv/bin/python; chown -R nobody: ..
+    """
+    result = type_in(clone, f"{stand_ins} make test")
+    assert result.returncode == 2, result.stderr
+    assert (clone / ".pytest_cache/user").read_text() == "0\n"
+    assert [path for path in clone.rglob("*") if path.lstat().st_uid == 0] == []
