@@ -169,11 +169,12 @@ class MypycBuild(build_ext):
             module.extra_link_args = [*module.extra_link_args, *LINK_FLAGS]
         return modules
 
-    def _precompile_headers(self, like: Extension) -> None:
+    def _precompile_headers(self, headers: list[str], like: Extension, directory: Path) -> None:
         """Parse the large headers once. GCC takes NAME.gch for a file's first header; other compilers ignore it."""
-        source, target = Path(self.build_temp, "precompiled.c"), Path(self.build_temp, f"{PRECOMPILED[0]}.gch")
+        directory.mkdir(exist_ok=True)
+        source, target = directory / "precompiled.c", directory / f"{headers[0]}.gch"
         target.unlink(missing_ok=True)
-        source.write_text("".join(f'#include "{header}"\n' for header in PRECOMPILED))
+        source.write_text("".join(f'#include "{header}"\n' for header in headers))
         (made,) = self.compiler.compile(
             [str(source)], output_dir=self.build_temp, include_dirs=like.include_dirs,
             extra_preargs=["-x", "c-header"], extra_postargs=like.extra_compile_args,
@@ -182,7 +183,12 @@ class MypycBuild(build_ext):
 
     def build_extensions(self) -> None:
         self.parallel = len(os.sched_getaffinity(0))
-        self._precompile_headers(self.extensions[0])
+        library, *shims = self.extensions  # a shim imports one module from the library
+        for_shims = Path(self.build_temp, "shims")
+        self._precompile_headers(PRECOMPILED, library, Path(self.build_temp))
+        self._precompile_headers(["Python.h"], shims[0], for_shims)
+        for shim in shims:
+            shim.include_dirs = [str(for_shims)]
         compile_serially = self.compiler.compile
         progress = Progress([source for extension in self.extensions for source in extension.sources])
 
