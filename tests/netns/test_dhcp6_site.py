@@ -101,7 +101,7 @@ def test_real_clients_follow_a_prefix_change_while_one_server_is_dead(site: Site
     wait(lambda: all(leased(client, OLD, LOCAL) for client in clients), "an address in each prefix")
     before = [leased(client, OLD, LOCAL) or [] for client in clients]
     assert before[0] == [str(OLD[9]), str(LOCAL[9])]
-    assert not problems(nodes[0]) - {"subnet-not-redundant"}
+    wait(lambda: problems(nodes[0]) <= {"subnet-not-redundant"}, "the end of the warnings")
 
     nodes[0].stop(signal.SIGKILL)
     site.stop(router)

@@ -70,7 +70,7 @@ def test_a_survivor_starts_without_carrier_and_takes_over_on_command(pair: Ddhcp
     pair.has_sync_cable = True
     pair.settings += 'failover = { lead-time = 3, peer-down-after = "never" }'
     clients = outages.populate(pair, 20)
-    assert problems(pair, 1) == set()
+    assert pair.run_until(lambda: pair.status(1).get("problems") == [], TIMEOUT_S), problems(pair, 1)
     assert "is up" in ctl(pair, 1, "peer-down", "10.0.0.1").stderr
 
     for server in SERVERS:
@@ -86,7 +86,7 @@ def test_a_survivor_starts_without_carrier_and_takes_over_on_command(pair: Ddhcp
     assert len(pair.bound(more_than_its_share, TIMEOUT_S)) == 100
     pair.start(0)
     pair.settle()
-    assert pair.status(0)["redundancy"]["leases"] == 120
+    assert pair.run_until(lambda: pair.status(0)["redundancy"]["leases"] == 120, TIMEOUT_S)
 
 
 def test_a_broken_sync_cable_is_reported_as_a_partition(pair: DdhcpPair) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import closing, contextmanager
 from ipaddress import IPv6Address
 from pathlib import Path
@@ -53,6 +53,18 @@ def inside(realm: int, command: str) -> str:
 
 def status(node: Node) -> dict[str, Any]:
     return Daemon(node.socket).ask("status") if node.is_responding() else {}
+
+
+def wait_for_health(nodes: Collection[Node]) -> None:
+    """A finding, such as a lease that is not yet replicated, may outlast the step that has caused it."""
+
+    def problems() -> list[dict[str, Any]]:
+        return [each for node in nodes for each in status(node)["problems"]]
+
+    try:
+        wait_until(lambda: not problems(), PATIENCE_S, "health", 0.2)
+    except TimeoutError:
+        pytest.fail(f"lasting findings: {problems()}")
 
 
 def are_partners(nodes: list[Node], leases: int) -> bool:
@@ -114,7 +126,7 @@ def test_a_routed_pair_needs_one_address_and_survives_a_kill(
         wait_until(lambda: are_partners(nodes, 0), PATIENCE_S, "the servers to meet")
         serve(DhcpClient.start, clients)
         wait_until(lambda: are_partners(nodes, len(clients)), PATIENCE_S, "lease replication")
-        assert [status(node)["problems"] for node in nodes] == [[], []]
+        wait_for_health(nodes)
         wait_until(lambda: status(nodes[1])["leases"]["free"] >= len(newcomers), PATIENCE_S, "the survivor's share")
 
         nodes[0].stop(signal.SIGKILL)  # the survivor is the one that names nobody
@@ -143,8 +155,8 @@ def test_a_named_peer_is_missed_until_it_answers_also_on_the_same_link(
         pair.start(1)
         pair.settle()
         pair.lan.wait(pair.join(10), PATIENCE_S)
-        assert [pair.status(server)["problems"] for server in SERVERS] == [[], []]
-        assert are_partners(list(pair.lan.mesh.nodes.values()), 10)
+        wait_for_health(pair.lan.mesh.nodes.values())
+        assert pair.run_until(lambda: are_partners(list(pair.lan.mesh.nodes.values()), 10), PATIENCE_S)
 
 
 @pytest.mark.slow
@@ -162,7 +174,7 @@ def test_a_virtual_link_local_address_is_never_used(make_mesh: Callable[[int], M
         pair.lan.wait(pair.join(10), PATIENCE_S)
         nodes = list(pair.lan.mesh.nodes.values())
         assert pair.run_until(lambda: are_partners(nodes, 20), PATIENCE_S)
-        assert [status(node)["problems"] for node in nodes] == [[], []]
+        wait_for_health(nodes)
         sources = set()
         for capture in captures:
             with closing(capture):
@@ -188,7 +200,13 @@ def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int]
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "has_key"),
-    [("0.3.0", False), ("0.3.0", True), ("0.4.0", True), ("0.5.0", False), (releases.LATEST, False)],
+    [
+        ("0.3.0", False),
+        ("0.3.0", True),
+        pytest.param("0.4.0", True, marks=pytest.mark.repetition),
+        pytest.param("0.5.0", False, marks=pytest.mark.repetition),
+        (releases.LATEST, False),
+    ],
 )
 def test_a_released_pair_replicates_throughout_an_upgrade(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, release: str, has_key: bool
@@ -216,7 +234,7 @@ def test_a_released_pair_replicates_throughout_an_upgrade(
             pair.start(server)
             pair.settle()
             add_replicated_leases()
-            assert [pair.status(each)["problems"] for each in SERVERS] == [[], []]
+            wait_for_health(pair.lan.mesh.nodes.values())
         pair.power_off(0)
         assert pair.rebind(pair.clients, PATIENCE_S) == pair.clients
         assert pair.duplicates() == []
