@@ -8,21 +8,23 @@ from __future__ import annotations
 import contextlib
 import os
 import random
+import subprocess
+import sys
 import sysconfig
 import tempfile
 import zlib
 from collections.abc import Generator, Iterator
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 from hypothesis.internal.conjecture import providers
 
-from support import seeded_processes
+from support import cached_dataclasses, seeded_processes
 from support.seeded_processes import DRAWS, HOST
 
 SEED = os.environ.get("DDHCP_SEED") or "1"
 _ROOT = Path(__file__).resolve().parents[2]
-_START_UP = f"import os; {DRAWS!r} in os.environ and __import__('seeded_processes').install()\n"
 
 
 def new_mac() -> str:
@@ -34,6 +36,11 @@ def new_mac() -> str:
 def variables(host: str) -> dict[str, str]:
     """Return the variables that pass the seed to a host which does not inherit the environment."""
     return {name: os.environ[name] for name in (DRAWS, "PYTHONHASHSEED") if name in os.environ} | {HOST: host}
+
+
+def assignments() -> list[str]:
+    """Return the arguments of ``env`` that pass the seed to a machine whose network namespaces have names."""
+    return [f"{name}={value}" for name, value in variables("").items()]
 
 
 @contextlib.contextmanager
@@ -55,18 +62,30 @@ def pytest_configure(config: pytest.Config) -> None:
     no_literals = providers._local_constants
     pytest.MonkeyPatch().setattr(providers, "_get_local_constants", lambda: no_literals)
     os.environ["PYTHONHASHSEED"] = SEED  # the order of sets in workers and daemons
-    _add_to_venv("seeded_processes.py", Path(seeded_processes.__file__).read_text())
-    _add_to_venv("seeded_processes.pth", _START_UP)
+    _install_at_start(seeded_processes)
+    if _install_at_start(cached_dataclasses):
+        subprocess.run([sys.executable, "-m", "cached_dataclasses"], check=False)  # the tests report broken sources
 
 
-def _add_to_venv(name: str, text: str) -> None:
+def _install_at_start(module: ModuleType) -> bool:
+    """Let each seeded process call the module's ``install``. Returns whether the module is new or changed."""
+    source = Path(str(module.__file__))
+    is_new = _add_to_venv(source.name, source.read_text())
+    start_up = f"import os; {DRAWS!r} in os.environ and __import__({source.stem!r}).install()\n"
+    _add_to_venv(f"{source.stem}.pth", start_up)
+    return is_new
+
+
+def _add_to_venv(name: str, text: str) -> bool:
     """PYTHONPATH would not do, because the testbed replaces it. A Python outside the checkout is left alone."""
     path = Path(sysconfig.get_path("purelib"), name).resolve()
     is_current = path.exists() and path.read_text() == text
-    if not is_current and path.is_relative_to(_ROOT):
-        draft = path.with_name(f"{name}.{os.getpid()}")  # another run may be starting processes
-        draft.write_text(text)
-        draft.replace(path)
+    if is_current or not path.is_relative_to(_ROOT):
+        return False
+    draft = path.with_name(f"{name}.{os.getpid()}")  # another run may be starting processes
+    draft.write_text(text)
+    draft.replace(path)
+    return True
 
 
 def pytest_report_header() -> str:
@@ -75,7 +94,7 @@ def pytest_report_header() -> str:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    with _draws_if(item.get_closest_marker("netns") is not None, item.nodeid):
+    with _draws_if(any(map(item.get_closest_marker, ("netns", "emulated"))), item.nodeid):
         return (yield)
 
 
