@@ -17,6 +17,7 @@ from ddhcp.sim.main import main
 from ddhcp.sim.setup import Setup
 from ddhcp.sim.simulation import run
 from ddhcp.sim.topology import Lan, Segment
+from support.repetitions import repeated_after
 
 NET = 0x0A000000
 END = 20_000.0
@@ -39,12 +40,12 @@ def pair(*faults: Fault, **changes: object) -> LanSimulation:
 
 
 @pytest.mark.parametrize("family", [family.name for family in LAN_FAMILIES])
+@pytest.mark.parametrize("seed", repeated_after(1, range(2)))
 @pytest.mark.slow
-def test_every_invariant_holds(family: str) -> None:
-    for seed in range(2):
-        report, _ = Campaign(family, {"clients": 12}).run(seed)
-        assert report.violations == []
-        assert report.allocations >= 12
+def test_every_invariant_holds(family: str, seed: int) -> None:
+    report, _ = Campaign(family, {"clients": 12}).run(seed)
+    assert report.violations == []
+    assert report.allocations >= 12
 
 
 @pytest.mark.slow

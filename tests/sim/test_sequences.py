@@ -14,6 +14,7 @@ from ddhcp.sim.sequences.events import play
 from ddhcp.sim.sequences.layouts import LAYOUTS
 from ddhcp.sim.sequences.search import play_one, play_sample
 from ddhcp.sim.sequences.stage import Stage
+from support.repetitions import repeated_but
 
 HARD = [
     ("routed", "stop1 cut-sync cut-lan start1 time"),
@@ -107,7 +108,7 @@ def test_the_judge_notices_a_missing_rule(promise, layout, events, broken, monke
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layout", PLAIN)
+@pytest.mark.parametrize("layout", repeated_but({"one-link", "cable-never", "routed"}, PLAIN))
 def test_every_sequence_of_two_events(layout: str) -> None:
     command = [sys.executable, "-m", "ddhcp.sim.sequences", "--length", "2", "--layout", layout]
     command += [f"--without={kind}" for kind in RARE]
