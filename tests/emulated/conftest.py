@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from support import seeds
 from support.emulated.machine import Machine
 
 
 @pytest.fixture(scope="session")
 def booted():
-    with closing(Machine(Path(__file__).resolve().parents[2] / "tools" / "vm")) as machine:
+    tool = Path(__file__).resolve().parents[2] / "tools" / "vm"
+    with seeds.draws_of("the emulated machine"), closing(Machine(tool, variables=seeds.assignments())) as machine:
         yield machine
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from ddhcp.store.database import SqliteStore
 from ddhcp.testbed import kernel
+from support import seeds
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated]
 
@@ -27,6 +28,7 @@ def acknowledged_until_the_cut(images: list[Path]) -> list[Leases]:
     compileall.compile_dir(ROOT / "src", quiet=1)  # or the machine would, slowly
     disks = [word for image in images for word in ("--disk", image)]
     environment = [f"PATH=/usr/bin:/usr/sbin:{ROOT}/build/programs/bin", f"PYTHONPATH={ROOT}/src:{ROOT}/tests"]
+    environment += seeds.assignments()
     program = [sys.executable, Path(__file__).with_name("loaded_daemons.py")]
     acknowledged: dict[str, Leases] = {"vda": set(), "vdb": set()}
     is_cut = False

@@ -9,7 +9,7 @@ import select
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -38,15 +38,16 @@ T = TypeVar("T")
 class Machine:
     """A machine booted by ``tool``, the path of ``tools/vm``. ``skips_waits``: run it in virtual time."""
 
-    def __init__(self, tool: Path, *, skips_waits: bool = True) -> None:
+    def __init__(self, tool: Path, *, skips_waits: bool = True, variables: Iterable[str] = ()) -> None:
         self.hosts: list[Host] = []
         compileall.compile_dir(_ROOT / "src", quiet=1)  # or the machine would, slowly
         subprocess.run([tool], check=True)
         # Looking for a program in a directory of the host is slow, so the PATH is short.
         path = f"PATH=/usr/bin:/usr/sbin:{tool.parents[1]}/build/programs/bin:{Path(sys.executable).parent}"
+        environment = (path, f"PYTHONPATH={_ROOT}/src:{_ROOT}/tests", *variables)
         agent = (sys.executable, "-m", "support.emulated.agent")
         self._process = subprocess.Popen(
-            [tool, *["--virtual-time"] * skips_waits, "env", path, f"PYTHONPATH={_ROOT}/src:{_ROOT}/tests", *agent],
+            [tool, *["--virtual-time"] * skips_waits, "env", *environment, *agent],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, preexec_fn=kernel.die_with_parent,
         )  # fmt: skip
 
