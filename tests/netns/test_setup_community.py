@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -32,35 +33,31 @@ def told(switch: Switch, number: int) -> tuple[str, str]:
     return client.option(c.OPT_ROUTER), client.option(c.OPT_DNS)
 
 
-def test_each_gateway_names_itself_also_after_an_import(switch: Switch) -> None:
+@pytest.fixture
+def guests(switch: Switch, tmp_path: Path) -> Iterator[Switch]:
+    with closing(Switch(tmp_path, "guests", "192.168.2.1")) as second:
+        yield second
+
+
+def test_each_gateway_names_itself_in_each_subnet_also_after_an_import(switch: Switch, guests: Switch) -> None:
     first, second = gateway(switch, "attic", FIRST), gateway(switch, "cellar", SECOND)
+    guests.add_interface(first, "eth1", "192.168.2.2")
+    guests.add_interface(second, "eth1", "192.168.2.3")
     first.write(
         "/etc/old.conf",
         "subnet 192.168.1.0 netmask 255.255.255.0 {\nrange 192.168.1.100 192.168.1.199;\n"
-        f"option routers {FIRST};\noption domain-name-servers {FIRST};\n}}\n",
+        f"option routers {FIRST};\noption domain-name-servers {FIRST};\n}}\n"
+        "subnet 192.168.2.0 netmask 255.255.255.0 {\nrange 192.168.2.100 192.168.2.199;\n"
+        "option routers 192.168.2.2;\noption domain-name-servers 192.168.2.2;\n}\n",
     )
-    imported = first.run("ddhcp init --yes -c eth0 --from /etc/old.conf").stdout
+    imported = first.run("ddhcp init --yes -c eth0 -c eth1 --from /etc/old.conf").stdout
     assert " ".join(imported.split()).endswith(first.json("ddhcpctl status")["devices"]["text"])
     joined = second.run(join_command(imported)).stdout
     assert " ".join(joined.split()).endswith(second.json("ddhcpctl status")["devices"]["text"])
     assert "no findings" in joined
     first.close()
     assert told(switch, 0) == (SECOND, SECOND)
-
-
-def test_gateways_name_themselves_in_a_second_subnet_and_in_ipv6(switch: Switch, tmp_path: Path) -> None:
-    first, second = gateway(switch, "attic", FIRST), gateway(switch, "cellar", SECOND)
-    with closing(Switch(tmp_path, "guests", "192.168.2.1")) as guests:
-        for number, host in enumerate((first, second), 2):
-            guests.add_interface(host, "eth1", f"192.168.2.{number}")
-            host.run(f"ip address add fd00:1::{number}/64 dev eth0 nodad")
-        joined = second.json(first.json("ddhcp init --ipv6 -c eth0 -c eth1")["join_command"])
-        assert not {each["name"] for each in joined["check"]["findings"]} & {
-            "router-not-redundant",
-            "dns-not-redundant",
-        }
-        first.close()
-        assert told(guests, 0) == ("192.168.2.3", "192.168.2.3")
+    assert told(guests, 1) == ("192.168.2.3", "192.168.2.3")
 
 
 def test_a_joiner_that_does_not_route_keeps_the_common_router(switch: Switch) -> None:

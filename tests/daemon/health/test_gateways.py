@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import IPv6Address
 
 import pytest
 
@@ -27,7 +28,11 @@ def set_up(lan, named, gateways):
         host = e.Surroundings(forwards=number < gateways, answers_at=(own,))
         link = replace(lan.client_link(number), more=tuple((each, 24) for each in addresses[1:]), surroundings=host)
         server.feed_event(e.ClientLinkUp(link))
-        server.api.cluster.evidence.addresses = list(map(dotted, addresses)).copy
+        link6 = lan.client_link6(number)
+        ((own6, _),) = link6.addresses
+        if not named:
+            server.feed_event(e.ClientLink6Up(replace(link6, answers_at=(own6,))))
+        server.api.cluster.evidence.addresses = [*map(dotted, addresses), str(IPv6Address(own6))].copy
         if named:
             options = dict.fromkeys((c.OPT_ROUTER, c.OPT_DNS), named.to_bytes(4, "big"))
             server.feed_event(e.Reconfigure(replace(server.node.config, options=options)))
