@@ -295,7 +295,6 @@ class Parts:
         names = self.optional.names
         access = self.optional.access
         runner = self.effect_runner
-        is_muted = self.node.inspect.is_muted
         return DaemonState(
             server_interface=self.links.peers.name,
             server_link_up=self.links.peers.is_up,
@@ -310,9 +309,9 @@ class Parts:
             store="sqlite" if self.store.is_durable else "memory",
             dhcp6=self.links.dhcp6_status(),
             addresses=self._addresses.of_clients(),
-            store_error=runner.store_error or (runner.slowness if is_muted else None),
+            store_error=runner.store_error or (runner.slowness if self.node.inspect.is_muted else None),
             slowness=runner.slowness,
-            only_renews=runner.store_error == ONLY_RENEWALS and not is_muted,
+            only_renews=runner.store_error == ONLY_RENEWALS,
             is_broken=self.guarded.is_broken,
             was_store_corrupt=self._was_store_corrupt,
             uptime_s=boot_time() - self._began_at,

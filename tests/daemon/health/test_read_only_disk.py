@@ -18,9 +18,9 @@ BLAME = re.compile(
 )
 
 
-def set_disk(lan, error):
+def set_disk(lan, error, **facts):
     server = lan.servers[0]
-    state = replace(server.daemon_state(), store_error=error, uptime_s=9000)
+    state = replace(server.daemon_state(), store_error=error, uptime_s=9000, **facts)
     server.daemon_state = lambda: state
     lan.feed(0, e.StoreHealth(error is None))
     return server
@@ -51,10 +51,23 @@ def test_every_view_blames_only_the_disk(lived_in, partner_runs):  # noqa: F811
         assert [each["state"] for each in check["servers"]] == ["checked", "not-asked"]
         assert "unreachable" not in attic.ctl("status")
     if partner_runs:
-        assert "disk is repaired" in attic.ctl("peer-down", "cellar", status=2)
+        assert "cannot write to its disk" in attic.ctl("peer-down", "cellar", status=2)
     set_disk(lived_in, None)
     lived_in.pass_time(70)
     assert ("peer-missing" in names(attic.ask("status")["problems"])) != partner_runs
+
+
+def test_a_server_with_a_full_disk_says_that_it_renews_once_its_partner_is_dead(lived_in):  # noqa: F811
+    attic = set_disk(lived_in, "the disk is full", only_renews=True)
+    lived_in.run_for(30)
+    assert "no addresses from this server" in attic.ask("status")["devices"]["text"]
+    lived_in.kill(1)
+    lived_in.run_for(30)
+    assert attic.ask("status")["devices"]["text"] == "Known devices keep their addresses. New ones get none."
+    before = lived_in.residents.addresses
+    for device in lived_in.residents.awake:
+        assert lived_in.residents.boot(device) == before[device.name]
+    assert not lived_in.residents.boot(newcomer(1))
 
 
 def test_a_failing_disk_does_not_end_the_alert_about_a_missing_partner(lived_in):  # noqa: F811

@@ -187,7 +187,8 @@ class Eligibility(Component):
         if needs_decision and self._authority.node_for(address, now) != SELF:
             return Refusal.OTHER_NODE
         is_offer = request_type is OFFER or request_type is LOAN
-        if not self._context.can_commit and (is_offer or request_type is LOOKUP):
+        is_resumed = request_type is OFFER and own is not None and own.state is LEASED  # stored like a renewal
+        if not self._context.can_commit and (is_offer or request_type is LOOKUP) and not is_resumed:
             return Refusal.NOT_AVAILABLE  # the lease could not be stored
         if is_offer and not self._lease_times.can_cover(address, min(client.lease_s, SHORTEST_GRANT_S), now):
             return Refusal.NOT_AVAILABLE  # the block's claim ends before even the shortest lease would

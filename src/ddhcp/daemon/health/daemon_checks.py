@@ -48,7 +48,7 @@ class DaemonState:
     names_error: str | None = None
     dns_faults: tuple[str, ...] = ()
     slowness: str | None = None  # why answers are late
-    only_renews: bool = False  # despite the ``store_error``
+    only_renews: bool = False  # despite the ``store_error``, unless a partner serves instead
     scarce_disk_bytes: int | None = None  # free on the store's disk, if that is little
     ddns_error: str | None = None
     ddns_backlog: int = 0
@@ -95,7 +95,7 @@ def daemon_findings(
     found = [
         *_links(daemon),
         *_dhcp6(daemon.dhcp6),
-        *_store(daemon),
+        *_store(daemon, peers),
         *_replaced_store(daemon, peers),
         *_registry(registry),
         *_waiting(totals),
@@ -196,7 +196,7 @@ def _dhcp6(status: Dhcp6Status) -> Iterable[Finding]:
         yield finding("routes-failing", f"Routes to delegated prefixes are out of step ({status.route_error}).")
 
 
-def _store(daemon: DaemonState) -> Iterable[Finding]:
+def _store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Finding]:
     if daemon.is_broken:
         yield finding(
             "rebuilding",
@@ -213,7 +213,7 @@ def _store(daemon: DaemonState) -> Iterable[Finding]:
         name = "store-failing" if daemon.store_error else "server-slow"  # slowness is the error of a silent server
         effect = "gives way to its partner" if daemon.store_error else "answers late"
         yield finding(name, f"This server {effect}, because {daemon.slowness}. Repair the machine, or reduce its load.")
-    elif daemon.only_renews:
+    elif daemon.only_renews and not any(peer.is_partner and peer.is_running for peer in peers):
         text = "The disk is full, so this server only renews leases, and writes no history. Free some space."
         yield finding("store-failing", text, impact=Impact.NEW_DEVICES)
     elif daemon.store_error is not None:

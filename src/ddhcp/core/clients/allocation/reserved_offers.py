@@ -18,7 +18,7 @@ from ...ownership.claim_arbitration import ClaimArbitration
 from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
 from ...state.component import Component, State
-from ...state.lease import SELF
+from ...state.lease import LEASED, SELF
 from ..exchange import Exchange
 from .offers import Offers
 
@@ -49,8 +49,10 @@ class ReservedOffers(Component):
         index = self._context.pool.index_of(address)
         self._unclaimed.open_reserved(address, now)
         state = self._authority.state(index, now)
-        # This node is still asking the block's other replicas what it has missed, or cannot write to its store.
-        if state is SETTLING or not self._context.can_commit:
+        lease = self._leases.at(address)
+        has_lease = lease is not None and lease.state is LEASED and exchange.owns(lease)
+        # This node is still asking the block's other replicas what it has missed, or cannot store a new lease.
+        if state is SETTLING or not (self._context.can_commit or (has_lease and state.is_serving)):
             self._offers.wait(exchange, now)
             return True
         if self._authority.node_for(address, now) == SELF:
