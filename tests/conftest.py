@@ -97,6 +97,7 @@ def isolated(tmp_path_factory: pytest.TempPathFactory) -> None:
 def make_mesh(isolated: None) -> Iterator[Callable[[int], Mesh]]:
     """Yield a factory for one mesh with the given number of realms; close the mesh on teardown."""
     made: list[Mesh] = []
+    forwarding = {path: path.read_text() for path in Path("/proc/sys/net").glob("ipv?/conf/all/forwarding")}
 
     def make(realms: int) -> Mesh:
         made.append(Mesh(realms))
@@ -107,3 +108,6 @@ def make_mesh(isolated: None) -> Iterator[Callable[[int], Mesh]]:
         for path in sorted([*mesh.network.state.glob("node*.log"), *mesh.network.state.glob("clients/*/log")]):
             print(f"--- {path}\n{path.read_text(errors='replace')}")  # pytest shows it if the test failed
         mesh.close()
+    for path, value in forwarding.items():  # later tests in this process share the network namespace
+        if path.read_text() != value:
+            path.write_text(value)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -43,6 +44,7 @@ def lab(isolated: None) -> Iterator[Lab]:
     Path("/run/ddhcp/names").mkdir(parents=True, exist_ok=True)
     yield made
     made.close()
+    shutil.rmtree("/run/ddhcp")  # later tests in this process share /run
 
 
 @contextlib.contextmanager

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import shutil
 import signal
 import subprocess
 import sys
@@ -124,6 +125,7 @@ def test_an_unprivileged_daemon_uses_the_default_paths(make_mesh: Callable[[int]
         assert not pid_file.exists()
     finally:
         kernel.unmount(str(state))
+        shutil.rmtree(pid_file.parent, ignore_errors=True)  # later tests in this process share /run
 
 
 def bind_world_readable(paths: Iterable[str], below: Path) -> list[Path]:

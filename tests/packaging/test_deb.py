@@ -145,7 +145,7 @@ def lease(directory: Path) -> str:
         "-lf", str(leases), "-pf", str(pid_file), "clt0",
     )  # fmt: skip
     # The background dhclient may write the PID file after its parent has exited.
-    os.kill(int(wait_until(lambda: pid_file.exists() and pid_file.read_text(), 10, "dhclient's pid file")), 15)
+    os.kill(int(wait_until(lambda: pid_file.exists() and pid_file.read_text(), TIMEOUT_S, "dhclient's pid file")), 15)
     found = re.search(r"fixed-address (10\.0\.[0-9.]+);", leases.read_text())
     assert found is not None
     return found[1]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -130,7 +131,7 @@ def test_the_containers_command_capabilities_and_health_check(tmp_path: Path) ->
         assert is_healthy()
         run("ip", "link", "set", "client0", "down")
         wait_until(lambda: not is_healthy(), TIMEOUT_S, "a failing health check")
-    Path("/run/ddhcp").rmdir()  # later tests in this process share /run
+    shutil.rmtree("/run/ddhcp")  # later tests in this process share /run
 
 
 @pytest.mark.slow
