@@ -19,7 +19,6 @@ from support.hosts import TIMEOUT_S, Host
 from support.lived_in.daemons import LivedInSite
 from support.lived_in.network import ANNEX, DEVICES, DOMAIN, GUESTS, HOME, newcomer
 from support.lived_in.programs import PROGRAMS, RealClient
-from support.repetitions import repeated_but
 from support.setup_site import resolve
 
 pytestmark = pytest.mark.slow
@@ -36,7 +35,7 @@ def version(server: Host) -> str:
     return server.json("ddhcpctl status")["version"]
 
 
-@pytest.mark.parametrize("release", repeated_but({releases.LATEST}, releases.VERSIONS[-2:]))
+@pytest.mark.parametrize("release", releases.VERSIONS[-2:])
 def test_all_devices_keep_their_addresses(released_site: LivedInSite, release: str) -> None:
     site, residents, numbers = released_site, released_site.residents, count()
     programs = [RealClient(site.home, name) for name in PROGRAMS]

@@ -200,13 +200,7 @@ def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int]
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "has_key"),
-    [
-        ("0.3.0", False),
-        ("0.3.0", True),
-        pytest.param("0.4.0", True, marks=pytest.mark.repetition),
-        pytest.param("0.5.0", False, marks=pytest.mark.repetition),
-        (releases.LATEST, False),
-    ],
+    [("0.3.0", False), ("0.3.0", True), ("0.4.0", True), ("0.5.0", False), (releases.LATEST, False)],
 )
 def test_a_released_pair_replicates_throughout_an_upgrade(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, release: str, has_key: bool

@@ -207,7 +207,7 @@ REGRESSIONS = {
 }
 
 
-@pytest.mark.parametrize("name", repeated_after(15, reversed(REGRESSIONS)))
+@pytest.mark.parametrize("name", repeated_after(6, reversed(REGRESSIONS)))
 @pytest.mark.slow
 def test_a_seed_that_once_failed_passes(name: str) -> None:
     family, seed, fixed = REGRESSIONS[name]

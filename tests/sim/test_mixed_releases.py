@@ -17,7 +17,6 @@ from ddhcp.sim.scenario_runner import ScenarioRunner
 from ddhcp.sim.scenarios import ROOMY
 from ddhcp.sim.simulation import Simulation, run
 from support import releases
-from support.repetitions import repeated_but
 
 PACKAGE = Path(ddhcp.__file__).parent
 pytestmark = pytest.mark.interpreted  # a compiled package cannot be loaded under another name
@@ -111,9 +110,7 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "release", repeated_but({releases.OLDEST_PARTNER, releases.LATEST}, releases.PARTNERS), indirect=True
-)
+@pytest.mark.parametrize("release", releases.PARTNERS, indirect=True)
 @pytest.mark.parametrize(("family", "share"), [("upgrade", 1.0), ("death", 0.5), ("disks", 0.5)])
 def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: str, share: float) -> None:
     """Replicas (I15) and status (I18) are checked between the releases as between current servers."""

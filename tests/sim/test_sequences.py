@@ -14,7 +14,7 @@ from ddhcp.sim.sequences.events import play
 from ddhcp.sim.sequences.layouts import LAYOUTS
 from ddhcp.sim.sequences.search import play_one, play_sample
 from ddhcp.sim.sequences.stage import Stage
-from support.repetitions import repeated_but
+from support.repetitions import repeated_after
 
 HARD = [
     ("routed", "stop1 cut-sync cut-lan start1 time"),
@@ -108,7 +108,7 @@ def test_the_judge_notices_a_missing_rule(promise, layout, events, broken, monke
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layout", repeated_but({"one-link", "cable-never", "routed"}, PLAIN))
+@pytest.mark.parametrize("layout", PLAIN)
 def test_every_sequence_of_two_events(layout: str) -> None:
     command = [sys.executable, "-m", "ddhcp.sim.sequences", "--length", "2", "--layout", layout]
     command += [f"--without={kind}" for kind in RARE]
@@ -119,6 +119,7 @@ def test_every_sequence_of_two_events(layout: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_a_sample_with_three_servers(layout: str) -> None:
-    outcomes = [play_sample(LAYOUTS[layout]._replace(servers=3), 4, seed) for seed in range(4)]
-    assert [(each.events, each.violations) for each in outcomes if each.violations] == []
+@pytest.mark.parametrize("seed", repeated_after(2, range(4)))
+def test_a_sample_with_three_servers(layout: str, seed: int) -> None:
+    outcome = play_sample(LAYOUTS[layout]._replace(servers=3), 4, seed)
+    assert outcome.violations == [], outcome.events

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from functools import cache
 
 import pytest
@@ -17,12 +17,7 @@ _MODEL_TESTS = releases.ROOT / "tests/model"
 def repeated_after(count: int, cases: Iterable[object]) -> list[object]:
     """Return the cases of a parametrized test, with all but the first ``count`` marked as repetitions."""
     listed = list(cases)
-    return repeated_but(listed[:count], listed)
-
-
-def repeated_but(kept: Container[object], cases: Iterable[object]) -> list[object]:
-    """Return the cases of a parametrized test, with all but the ``kept`` ones marked as repetitions."""
-    return [case if case in kept else pytest.param(case, marks=pytest.mark.repetition) for case in cases]
+    return [*listed[:count], *(pytest.param(case, marks=pytest.mark.repetition) for case in listed[count:])]
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

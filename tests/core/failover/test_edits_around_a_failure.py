@@ -228,7 +228,7 @@ class History:
 def histories():
     for layout, fixed in (("pair", FIXED_SEEDS), ("mesh", MESH_SEEDS), ("single", ())):
         for seed in sorted({*range(FIRST_SEED, LAST_SEED + 1), *fixed}):
-            is_repeated = seed not in fixed and seed >= FIRST_SEED + 6
+            is_repeated = seed not in fixed and seed >= FIRST_SEED + 3
             yield pytest.param(layout, seed, marks=[pytest.mark.repetition] * is_repeated)
 
 
