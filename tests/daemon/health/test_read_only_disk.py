@@ -59,11 +59,12 @@ def test_every_view_blames_only_the_disk(lived_in, partner_runs):  # noqa: F811
 
 def test_a_server_with_a_full_disk_says_that_it_renews_once_its_partner_is_dead(lived_in):  # noqa: F811
     attic = set_disk(lived_in, "the disk is full", only_renews=True)
-    lived_in.run_for(30)
-    assert "no addresses from this server" in attic.ask("status")["devices"]["text"]
+    for _ in range(4):
+        lived_in.run_for(7)
+        assert "no addresses from this server" in attic.ask("status")["devices"]["text"]
     lived_in.kill(1)
     lived_in.run_for(30)
-    assert attic.ask("status")["devices"]["text"] == "Known devices keep their addresses. New ones get none."
+    assert attic.ask("status")["devices"]["text"] == "Some known devices may get no renewal. New ones get none."
     before = lived_in.residents.addresses
     for device in lived_in.residents.awake:
         assert lived_in.residents.boot(device) == before[device.name]

@@ -12,7 +12,7 @@ from ...console.phrases import MAX_NAMED, counted, listed
 from ...core import Node
 from ...core.pool import Pool
 from ...core.state.blocks import BlockState
-from ...core.views import NodeView, PeerView, RegistryView, Totals
+from ...core.views import NodeView, PeerView, RegistryView, ReplicaPeerView, Totals
 from ...primitives.identifiers import NodeIdentity
 from ..links.dhcp6_status import Dhcp6Status
 from ..links.own_addresses import OwnAddress
@@ -83,9 +83,10 @@ def daemon_findings(
     peers: list[PeerView],
     daemon: DaemonState,
     recent: RecentEvents,
-    others: Sequence[str] = (),
-    registry: RegistryView | None = None,
-    is_peer_off: bool = False,
+    others: Sequence[str],
+    registry: RegistryView | None,
+    is_peer_off: bool,
+    partners: list[ReplicaPeerView],
 ) -> list[Finding]:
     """Return the findings about the daemon, worst first.
 
@@ -95,7 +96,7 @@ def daemon_findings(
     found = [
         *_links(daemon),
         *_dhcp6(daemon.dhcp6),
-        *_store(daemon, peers),
+        *_store(daemon, partners),
         *_replaced_store(daemon, peers),
         *_registry(registry),
         *_waiting(totals),
@@ -196,7 +197,7 @@ def _dhcp6(status: Dhcp6Status) -> Iterable[Finding]:
         yield finding("routes-failing", f"Routes to delegated prefixes are out of step ({status.route_error}).")
 
 
-def _store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Finding]:
+def _store(daemon: DaemonState, partners: list[ReplicaPeerView]) -> Iterable[Finding]:
     if daemon.is_broken:
         yield finding(
             "rebuilding",
@@ -213,9 +214,10 @@ def _store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Finding]:
         name = "store-failing" if daemon.store_error else "server-slow"  # slowness is the error of a silent server
         effect = "gives way to its partner" if daemon.store_error else "answers late"
         yield finding(name, f"This server {effect}, because {daemon.slowness}. Repair the machine, or reduce its load.")
-    elif daemon.only_renews and not any(peer.is_partner and peer.is_running for peer in peers):
+    elif daemon.only_renews and not any(partner.is_running for partner in partners):
         text = "The disk is full, so this server only renews leases, and writes no history. Free some space."
-        yield finding("store-failing", text, impact=Impact.NEW_DEVICES)
+        # A partner's latest leases were never stored here.
+        yield finding("store-failing", text, impact=Impact.KNOWN_DEVICES if partners else Impact.NEW_DEVICES)
     elif daemon.store_error is not None:
         yield finding(
             "store-failing",

@@ -120,10 +120,11 @@ class Health:
         redundancy = inspect.redundancy(now)
         has_partners = node.subnets.reach.has_partners
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
-        found = [
-            *server_link_findings(node, daemon),
-            *daemon_findings(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off),
-        ]
+        partners = [peer for peer in redundancy.peers if peer.is_partner]
+        found = list(server_link_findings(node, daemon))
+        found += daemon_findings(
+            view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off, partners
+        )
         usage = node.subnets.usage(now)
         found += rotation_findings(self._cluster.rotation)
         found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
