@@ -84,6 +84,8 @@ NOT_RUN = {
     "rm -r /etc/ddhcp /var/lib/ddhcp": WHEEL,
     "userdel ddhcp": WHEEL,
     "docker compose -f compose.lan.yaml up --detach --build": ENGINE,
+    "docker exec -i ddhcp": "it only precedes other commands",
+    'ip route replace "$2" dev br-client': "it is a line for the operator's own hook",
     "docker logs ddhcp": ENGINE,
     "docker exec ddhcp ddhcp init": ENGINE,
     "docker exec ddhcp ddhcpctl status": ENGINE,
@@ -105,6 +107,7 @@ NOT_RUN = {
     "uci set ddhcpd.settings.block_network=10.0.0.0/16": ROUTER,
     "uci commit ddhcpd": ROUTER,
     "/etc/init.d/ddhcpd restart": ROUTER,
+    "/etc/init.d/ddhcpd reload": ROUTER,
     "logread -e ddhcp": ROUTER,
     "pip install rich": ROUTER,
 }

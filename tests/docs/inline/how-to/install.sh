@@ -17,6 +17,9 @@ ddhcpctl reload
 ddhcpctl events
 ddhcpctl leases --json
 ddhcpctl -C lan status
+journalctl -u 'ddhcp@*' | grep started
+systemctl set-property ddhcp@lan MemoryMax=2G
+test "$(systemctl show --value -p MemoryMax ddhcp@lan)" = $((2 << 30))
 ddhcpctl drain
 while systemctl is-active ddhcp@lan; do sleep 0.1; done
 systemctl start ddhcp@lan
