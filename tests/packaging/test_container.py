@@ -113,7 +113,7 @@ def test_a_pair_is_recreated_with_new_macs_drained_and_restarted(switch: Switch,
 def from_the_manual(host: Host, words: str) -> str:
     """Run the manual's command that has these words, with Podman and the finished image. Returns its output."""
     page = (ROOT / "docs" / "how-to" / "containers.md").read_text()
-    (command,) = re.findall(rf"^(?=.*docker ).*{words}.*$", page, re.MULTILINE)
+    (command,) = re.findall(rf"^(?!.*`)(?=.*docker ).*{words}.*$", page, re.MULTILINE)  # not within a sentence
     command = command.replace("docker", str(PODMAN)).replace(" --build", "").replace("/root/", "/run/")
     return host.run(f"cd /run/compose; {command} 2>&1").stdout
 
