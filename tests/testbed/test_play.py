@@ -32,6 +32,7 @@ class Player:
 
     def __init__(self, screen: Path) -> None:
         self.screen = screen
+        self._seen = 0
         with screen.open("w") as output:
             self.process = subprocess.Popen(
                 [*WITHOUT_ROOT, ROOT / "network-test", "play"],
@@ -42,11 +43,18 @@ class Player:
                 preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # a background job ignores Ctrl-C
             )
 
+    def see(self, expected: str) -> re.Match[str]:
+        """Wait for output that matches ``expected``, after the last match."""
+        match = wait_until(lambda: re.search(expected, self.screen.read_text()[self._seen :]), PATIENCE_S, expected)
+        self._seen += match.end()
+        return match
+
     def type(self, line: str, expected: str) -> re.Match[str]:
-        """Type a line, and wait for new output that matches ``expected``."""
-        seen = len(self.screen.read_text())
         self.process.stdin.write(f"{line}\n".encode())
-        return wait_until(lambda: re.search(expected, self.screen.read_text()[seen:]), PATIENCE_S, expected)
+        return self.see(expected)
+
+    def listing(self) -> str:
+        return self.type("list", r"(?ms)^town-hall +http.*^  webcam .*?\n")[0]
 
 
 def get(link: re.Match[str], path: str) -> str:
@@ -58,36 +66,43 @@ def get(link: re.Match[str], path: str) -> str:
 
 
 def places(link: re.Match[str]) -> dict[tuple[str, str], str]:
-    """Return the node of each device that a dashboard lists, by the device's name and address."""
-    clients = json.loads(get(link, "/api/v1/clients"))["clients"]
+    """Return the node of each lease that a dashboard lists, by the device's name and address."""
+    clients = json.loads(get(link, "/api/v1/clients?state=leased"))["clients"]  # or offers would count
     return {(client["hostname"], client["address"]): client["node"] for client in clients}
 
 
 @pytest.fixture
 def player(isolated: None, tmp_path: Path) -> Iterator[Player]:
+    files = sorted(Path("/run").rglob("*"))
     player = Player(tmp_path / "screen")
     with player.process:
         yield player
         player.process.kill()
     print(player.screen.read_text())
+    assert sorted(Path("/run").rglob("*")) == files
 
 
 @pytest.mark.netns
 @pytest.mark.slow
 def test_a_visit_from_the_link_to_ctrl_c(player: Player) -> None:
-    files = sorted(Path("/run").rglob("*"))
-    town_hall = player.type("", LINK)
+    town_hall = player.see(LINK)
+    player.see("leaves nothing behind")
     assert "<title>" in get(town_hall, "/")
-    wait_until(lambda: len(places(town_hall)) >= 13, PATIENCE_S, "the first devices", 0.5)
-    before = places(town_hall)
-    assert len(set(before.values())) == 5
+
+    def first_leases() -> dict[tuple[str, str], str]:
+        found = places(town_hall)
+        return found if len(found) >= 13 and len(set(found.values())) == 5 else {}
+
+    before = wait_until(first_leases, PATIENCE_S, "13 leases at five nodes", 0.5)
+    # A node lists a lease while the ACK still waits for the disk or a replica.
+    wait_until(lambda: "no address" not in player.listing(), PATIENCE_S, "an address on each device", 0.5)
 
     player.type("stop baker", "there is no node 'baker'; choose one of town-hall, bakery")
     player.type("stop 'bakery", "No closing quotation")
     player.type("what now", "Type a command")
     player.type("stop bakery", "bakery is off")
     player.type("ctl bakery status", "type `start bakery`")
-    player.type("list", r"bakery +off\n(  .*\n)*  till +10\.")
+    assert re.search(r"bakery +off\n(  .*\n)*  till +10\.", player.listing())
 
     def has_a_device_roamed_with_its_address() -> bool:
         now = places(town_hall).items()
@@ -99,30 +114,22 @@ def test_a_visit_from_the_link_to_ctrl_c(player: Player) -> None:
     school = player.type("split", LINK)
     player.type("ctl harbour config set options.dns-servers=10.0.9.9", "")
     wait_until(lambda: "10.0.9.9" in get(school, "/api/v1/config"), PATIENCE_S, "the edit on the island", 0.5)
-    player.type("list", "webcam")
+    player.listing()  # answered once the edit has stopped waiting for confirmations
     assert "10.0.9.9" not in get(town_hall, "/api/v1/config")
     player.type("heal", "joined")
     wait_until(lambda: "10.0.9.9" in get(town_hall, "/api/v1/config"), PATIENCE_S, "the edit beyond the island", 0.5)
 
     pid = player.process.pid
-    nodes = [entry.parent for entry in Path("/proc").glob("[0-9]*/status") if is_child(entry, pid)]
+    nodes = [Path("/proc", child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
     assert len(nodes) == 5
     os.kill(pid, signal.SIGINT)
     assert player.process.wait(PATIENCE_S) == 0
     assert "Traceback" not in player.screen.read_text()
     assert not any(node.exists() for node in nodes)
-    assert sorted(Path("/run").rglob("*")) == files
     with Netlink() as netlink:
         assert set(netlink.links()) == {"lo"}
     with pytest.raises(ConnectionRefusedError):
         get(town_hall, "/")
-
-
-def is_child(status: Path, parent: int) -> bool:
-    try:
-        return f"\nPPid:\t{parent}\n" in status.read_text()
-    except OSError:  # the process has exited
-        return False
 
 
 def test_a_system_without_namespaces_gets_the_remedy(
