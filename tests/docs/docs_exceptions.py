@@ -92,6 +92,10 @@ NOT_RUN = {
     "(umask 077; docker exec ddhcp ddhcp backup - > /root/ddhcp.new && mv /root/ddhcp.new /root/ddhcp.backup)": ENGINE,
     "docker compose -f compose.lan.yaml run --rm -v /root/ddhcp.backup:/backup:ro ddhcp init --from /backup": ENGINE,
     "docker compose -f compose.yaml up --detach --build": ENGINE,
+    "docker compose -f compose.yaml run --rm --entrypoint ddhcp-import ddhcp "
+    "-o /etc/ddhcp/ddhcp.toml --store /var/lib/ddhcp/leases.sqlite /etc/ddhcp/old.leases": (
+        "it needs a container engine; tests/migrate import leases into a store"
+    ),
     "ddhcp init --from ddhcp.toml": "it needs another fresh install; tests/netns/test_backup.py runs it",
     "echo 'src-link ddhcp /path/to/ddhcp/packaging' >> feeds.conf": ROUTER,
     "./scripts/feeds update -a": ROUTER,
