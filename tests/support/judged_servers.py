@@ -2,6 +2,8 @@
 
 from collections import defaultdict
 
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
 from ddhcp.core.pool import dotted
 from ddhcp.dhcp.constants import ACK
 from support.virtual_lan import RANGE_SIZE, VirtualLan
@@ -109,6 +111,17 @@ class JudgedMesh(JudgedLan):
     """Each node has a client network of its own, and a device asks at one node."""
 
     client_link = VirtualSwarm.client_link
+
+    def __init__(self, servers, **settings):
+        self.awake_until = {}  # by address: until when its device answers probes
+        super().__init__(servers, **settings)
+
+    def _perform(self, number, effect):
+        if isinstance(effect, f.ProbeAddress) and self.now < self.awake_until.get(effect.address, 0):
+            chaddr, ends_at = self._holders[effect.address]
+            self.feed(number, e.AddressProbed(effect.link, effect.address, self.now < ends_at, chaddr[:6]))
+        else:
+            super()._perform(number, effect)
 
     def partition(self, is_cut=True):
         """Cut the lost nodes off, or heal the mesh."""

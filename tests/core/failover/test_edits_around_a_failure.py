@@ -4,8 +4,8 @@ Nor is a device refused an address for too long (``support/judged_servers.py``).
 a single server, and some ACKs are lost.
 
 A history leaves out one situation under "Limits" in failover.md: a server that starts alone with a stale or empty
-store. In a mesh it leaves out two more, both within the lead time of a lease that no other node can know: its node
-returns without a store, or its reservation is removed.
+store. Devices answer no probe, except where the manual says that only the probe protects them: a mesh node has leased
+to them while cut off, and within the lead time returns without a store, or their reservation is removed.
 
 DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
 """
@@ -140,9 +140,11 @@ class History:
         if self.rng.random() < 0.3:
             self.edit_one_file()
         lan.renew(self.clients, at=self.lost)
+        known = set(lan.held)
         for host in self.hosts:
             lan.boot(host, at=self.lost)
         assert lan.arrive(10, at=self.lost)
+        self.unknown = {x for client, x in lan.held.items() if client not in known or client in self.hosts}
         lan.note_lost(self.lost)
         self.lead_ends_at = lan.now + lan.nodes[self.lost].config.lead_time_s
         lan.kill(self.lost)
@@ -151,17 +153,19 @@ class History:
             lan.start(self.survivor)
             lan.run_for(120)
 
-    def let_unknown_leases_end(self):
-        if self.layout == "mesh":
+    def wake_unknown_devices(self):
+        if self.layout == "mesh" and self.seed in MESH_SEEDS:  # their faults need the lead time to pass
             self.lan.run_until(max(self.lan.now, self.lead_ends_at))
+        elif self.layout == "mesh":
+            self.lan.awake_until = dict.fromkeys(self.unknown, self.lead_ends_at)
 
     def unreserve(self):
-        self.let_unknown_leases_end()
+        self.wake_unknown_devices()
         self.hosts = {}
         self.configure()
 
     def reinstall(self):
-        self.let_unknown_leases_end()
+        self.wake_unknown_devices()
         if self.lost in self.lan.running():
             self.lan.note_lost(self.lost)
         self.lan.restart_with_new_disk(self.lost, self.lan.shared_config())

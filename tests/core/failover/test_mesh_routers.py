@@ -1,6 +1,7 @@
 """Mesh routers as they are: without a disk or a battery clock, unplugged, and cut off."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -115,6 +116,19 @@ def test_probes_protect_the_devices_in_blocks_that_an_unplugged_node_had_claimed
     assert len(held) == 8
     assert len(mesh.held()) > SIZE / 2
     assert held.isdisjoint(mesh.held().values())
+
+
+def test_a_node_probes_an_address_before_lending_it():
+    mesh = MeshWithAwakeDevices(2, replace(MESH, pool=Pool(0x0A000000, 26, 32)))
+    mesh.arrive(0, 1)
+    mesh.live(30)
+    at_lender = mesh.devices[1].address
+    taken = {x for x in range(at_lender & ~31, (at_lender | 31) + 1) if x % 4 == 1} - {at_lender}
+    mesh.awake = [SimpleNamespace(node=1, address=address) for address in taken]
+    mesh.arrive(*[0] * 60)
+    mesh.live(110)
+    assert len(mesh.held()) > 45
+    assert taken.isdisjoint(mesh.held().values())
 
 
 def test_a_long_renewal_in_a_split_counts_if_the_shorter_ack_is_lost():

@@ -370,10 +370,12 @@ class Eligibility(Component):
             return False
         if former is not None or self._leases.is_marked_for_probe(address):
             return True  # after another client, the RELEASE or DECLINE may have been forged
-        # Any other address is probed only by ARP on the client's link, since an echo reply could be the client's own.
+        # Any other address is probed only by ARP, since an echo reply could be the client's own. A request that a mesh
+        # node forwards may be a renewal.
         peer = client.peer
-        is_on_link = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
-        return mode is Probe.ALWAYS and is_on_link and not is_renewal(request_type)
+        is_from_mesh = peer is not None and not peer.partner_address
+        may_be_renewal = is_renewal(request_type) or (is_from_mesh and request_type is not LOAN)
+        return mode is Probe.ALWAYS and not may_be_renewal and self._probes.can_probe_scope(client.scope)
 
     def _check_own_by_probe(self, client: Applicant, address: Address, now: float) -> Refusal | None:
         """Refuse a client its own address if a probe is still needed, or if another device has answered the probe."""
