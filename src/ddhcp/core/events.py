@@ -311,6 +311,23 @@ class AwaitConfiguration:
 
 
 @dataclass(slots=True, frozen=True)
+class Sighting:
+    """A mesh node that was last heard ``age_s`` ago. Without a ``name``, the node was retired that long ago."""
+
+    node: NodeIdentity
+    node_id: bytes
+    name: str
+    age_s: int
+
+
+@dataclass(slots=True, frozen=True)
+class SightingsReported:
+    """A peer has told the driver which mesh nodes it has known. This changes only what the operator sees."""
+
+    sightings: tuple[Sighting, ...]
+
+
+@dataclass(slots=True, frozen=True)
 class MachineAddresses:
     """The present addresses of all of this machine's interfaces, which must not be leased. ``ipv6`` has integers."""
 
@@ -426,6 +443,7 @@ Event = (
     | HoldAddress
     | SendMemo
     | AwaitConfiguration
+    | SightingsReported
     | MachineAddresses
     | ResetStatistics
     | Reconfigure

@@ -105,6 +105,7 @@ class Node:
             e.EndLease: self._on_end_lease,
             e.HoldAddress: components.address_space.on_hold_address,
             e.SendMemo: self._on_send_memo,
+            e.SightingsReported: components.sightings.on_reported,
             e.AwaitConfiguration: components.configuration_delay.on_await,
             e.MachineAddresses: self._on_machine_addresses,
             e.ResetStatistics: self._on_reset_statistics,
@@ -459,6 +460,10 @@ class Node:
     def lease_time_s(self) -> int:
         """The lease time clients get by default, in seconds."""
         return self._context.lease_time_s
+
+    def sightings(self, listened_s: float, now: float) -> list[e.Sighting]:
+        """Return the mesh nodes of the last week that have been silent for ``listened_s``, and the retired ones."""
+        return self._components.sightings.report(listened_s, now)
 
     def first_authenticated_at(self) -> float:
         """Return when a peer first proved the key; infinity if none has since the start."""

@@ -81,6 +81,7 @@ from .membership.persisted_claims import PersistedClaims
 from .membership.persisted_peers import PersistedPeers
 from .membership.ring_placement import Placement
 from .membership.rivals import Rivals
+from .membership.sightings import Sightings
 from .membership.startup_learning import Learning
 from .membership.subnet_exchange import SubnetExchange
 from .ownership.block_claiming import BlockClaimer
@@ -155,6 +156,7 @@ class Components(State):
         persisted_claims = self.persisted_claims = PersistedClaims(self)
         detector = self.detector = FailureDetector(self, standing, partners)
         self.persisted_peers = PersistedPeers(self, partners, detector, persisted_claims)
+        self.sightings = Sightings(self, self.persisted_peers)
         self.peer_log = PeerLog(self)
         self.foreign_servers = ForeignServers(self, learning)
         self.rivals = Rivals(self, discovery, learning, self.foreign_servers)
@@ -230,7 +232,9 @@ class Components(State):
         self.lowered_terms = LoweredTerms(self, channels, publisher, orphans)
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
         self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)
-        roster = self.roster = RosterExchange(self, partners, discovery, detector, self.persisted_peers, channels)
+        roster = self.roster = RosterExchange(
+            self, partners, discovery, detector, self.persisted_peers, self.sightings, channels
+        )
         self.identity = OwnIdentity(
             self, detector, self.persisted_peers, peer_claims, channels, data_loss, self.restorer, roster, losses
         )
@@ -324,7 +328,7 @@ class Components(State):
             balancer, discovery, self.subnet_exchange, self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, while_linked,
-            self.peer_log, self.lowered_terms, self.persisted_peers, persisted_claims,
+            self.peer_log, self.lowered_terms, self.persisted_peers, persisted_claims, Step(self.sightings.expire),
             Step(self.settle), Step(self.ensure_supply),
             self.usage, self.configuration_delay,
         )  # fmt: skip

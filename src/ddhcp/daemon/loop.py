@@ -131,6 +131,7 @@ class Loop:
         self._links.rescan(now)
         self._parts.follow_addresses()
         self._parts.cluster.await_configuration()
+        self._parts.cluster.sightings.start(now)
         self._effect_runner.flush()
         self._links.flush()
         self._optional.start()

@@ -35,6 +35,7 @@ class Mesh(VirtualSwarm):
         groups = GroupCheck(
             host.node, lambda event, now: host.feed_event(event), self.links[number], random.Random(number), self.now
         )
+        host.api.cluster.sightings.start(self.now)
         return groups, host.api.cluster
 
     def _receive(self, number: int, memo) -> None:

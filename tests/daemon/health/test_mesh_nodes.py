@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import math
 import re
 from contextlib import closing
 from dataclasses import replace
@@ -13,17 +14,20 @@ import pytest
 
 from ddhcp.control_protocol import node_table
 from ddhcp.core import events as e
-from ddhcp.core.membership import persisted_peers
+from ddhcp.core.failover import roster
+from ddhcp.core.membership import persisted_peers, sightings
 from ddhcp.ctl.main import main as ddhcpctl
 from ddhcp.daemon.alerts import service
-from ddhcp.daemon.cluster import mesh_nodes
+from ddhcp.daemon.cluster import mesh_nodes, messages
+from ddhcp.daemon.cluster.requests import RoundTrips
+from ddhcp.daemon.cluster.sightings_exchange import SightingsExchange
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.settings import parse
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import Hello, SwarmCodec
 from support.api_host import CLASSIC, CONFIG, POOL, Host, lease, problem_names
-from support.cluster import KEYED, VirtualCluster, command, pass_time
+from support.cluster import KEYED, VirtualCluster, command, intercept, pass_time
 from support.ctl_daemon import Daemon
 from support.served_cluster import ServedCluster
 from support.virtual_lan import VirtualLan
@@ -53,6 +57,17 @@ class Mesh(VirtualCluster):
         self.swarm.feed(number, e.Reconfigure(config))
         self.hosts[number] = Host(self.swarm, number)
         self.swarm.run_for(30)
+
+    def boot(self, *numbers, is_wiped=True):
+        """Restart nodes together, and run their daemons' timers too."""
+        for number in numbers:
+            self.swarm.restart(number, Disk() if is_wiped else None)
+            self.hosts[number] = Host(self.swarm, number)
+            self.hosts[number].api.cluster.sightings.start(self.swarm.now)
+        pass_time(self, 20)
+
+    def texts(self, nodes=range(MILL)):
+        return {text for text, _ in self.views(nodes)}
 
     def views(self, nodes=range(MILL)):
         statuses = [self.hosts[number].status() for number in nodes]
@@ -251,6 +266,105 @@ def test_a_wiped_node_counts_a_dead_replica_and_serves_from_new_blocks():
     host.ask("retire", node=host.status()["mesh"]["missing"][0])
     mesh.swarm.run_for(20)
     assert {text for text, _ in mesh.views()} == {"4 of 4 nodes heard."}
+
+
+@pytest.mark.parametrize(("config", "dead_s"), [(CONFIG, 4000), (KEYED, 0)], ids=["long-dead", "not-yet-missed"])
+def test_a_dead_node_is_named_after_all_others_have_lost_their_stores(config, dead_s):
+    mesh = Mesh(config)
+    mesh.kill_mill()
+    mesh.swarm.run_for(dead_s)
+    for numbers in ([0], [1, 2, 3], [0]):
+        mesh.boot(*numbers)
+        assert mesh.views(numbers) == {(WITHOUT_MILL, "warning")}
+    assert list(mesh.table("missing")) == ["mill"]
+    mesh.boot(MILL)
+    assert mesh.texts() == {"5 of 5 nodes heard."}
+
+
+@pytest.mark.slow
+@pytest.mark.interpreted
+def test_a_node_that_missed_a_retirement_does_not_bring_the_retired_node_back(monkeypatch):
+    monkeypatch.setattr(roster, "FEW_PEERS", 0)  # a large mesh does not repeat its verdicts for a node that starts
+    mesh = Mesh()
+    mesh.kill_mill()
+    mesh.swarm.run_for(4000)
+    mesh.boot(0, 2, 3)
+    mesh.swarm.stopped.add(1)
+    mesh.hosts[0].ask("retire", node="mill")
+    mesh.swarm.run_for(20)
+    mesh.swarm.stopped.remove(1)
+    for number in (0, 2, 3, 0):
+        mesh.boot(number)
+        assert mesh.texts([0, 2, 3]) == {"4 of 4 nodes heard."}
+    assert mesh.texts([1]) == {WITHOUT_MILL}
+    mesh.boot(1, is_wiped=False)
+    assert mesh.texts() == {"4 of 4 nodes heard."}
+
+
+def test_the_former_identity_of_a_reinstalled_node_is_not_passed_on():
+    mesh = Mesh()
+    mesh.kill_mill()
+    mesh.swarm.run_for(4000)
+    mesh.boot(0)
+    mesh.swarm.addresses[MILL] = CLASSIC
+    mesh.boot(MILL)
+    mesh.boot(1)
+    assert mesh.texts([0, 1, MILL]) == {"5 of 5 nodes heard."}
+
+
+@pytest.mark.slow
+@pytest.mark.interpreted
+def test_reboots_do_not_prolong_the_time_for_which_a_dead_node_counts(monkeypatch):
+    monkeypatch.setattr(sightings, "ABSENT_KEPT_S", 5000.0)
+    mesh = Mesh()
+    mesh.kill_mill()
+    for number in (0, 1, 2, 3, 0, 1):
+        mesh.swarm.run_for(700)
+        mesh.boot(number)
+    assert mesh.texts() == {WITHOUT_MILL}
+    mesh.swarm.run_for(1000)
+    mesh.boot(2)
+    assert mesh.texts() == {"4 of 4 nodes heard."}
+
+
+def test_hundreds_of_missing_nodes_are_fetched_once_and_enter_neither_store_nor_peer_table():
+    mesh = Mesh()
+    masts = [e.Sighting(number.to_bytes(16, "big"), bytes(8), f"mast-{number}", 900) for number in range(1, 2000)]
+    mesh.swarm.feed(1, e.SightingsReported(tuple(masts[:295])))
+    mesh.boot(0)
+    assert mesh.hosts[0].status()["mesh"]["nodes"] == 300
+    assert len(mesh.hosts[0].node.inspect.peers(mesh.swarm.now)) == len(mesh.swarm.disks[0].peers) == 4
+    assert mesh.hosts[0].api.cluster.sightings.deadline() == math.inf
+    mesh.swarm.feed(0, e.SightingsReported(tuple(masts)))
+    assert mesh.hosts[0].status()["mesh"]["nodes"] == 5 + sightings.MAX_REPORTED
+
+
+def test_a_starting_node_passes_over_peers_that_ignore_its_question():
+    mesh = Mesh()
+    mesh.kill_mill()
+    for number in (1, 2):  # as version 0.8 does
+        intercept(mesh, number, lambda memo: isinstance(messages.read(memo.data), messages.SightingsRequest))
+    mesh.boot(0)
+    assert mesh.texts([0]) == {WITHOUT_MILL}
+
+
+@pytest.mark.parametrize("name", [b"\x04mil", b"\x04\x1b[2J", b"\x01\xff", b"\x40" + b"m" * 64])
+def test_a_sighting_with_a_malformed_name_is_refused(name):
+    reply = messages.SightingsReply(1, (e.Sighting(CLASSIC, bytes(8), "", 5),), is_informed=True)
+    assert messages.read(messages.write(reply)) == reply
+    with pytest.raises(messages.MessageError):
+        messages.read(messages.write(reply)[:-1] + name)
+
+
+def test_a_partner_does_not_ask_who_is_missing():
+    lan = VirtualLan()
+    sent = []
+    exchange = SightingsExchange(lan.nodes[0], sent.append, lambda *memo: sent.append(memo), RoundTrips())
+    exchange.start(lan.now)
+    for _ in range(20):
+        lan.run_for(1)
+        exchange.run(lan.now)
+    assert (sent, exchange.deadline()) == ([], math.inf)
 
 
 def test_a_check_reports_a_dead_node_once_and_not_for_each_replica():

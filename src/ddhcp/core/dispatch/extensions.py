@@ -127,6 +127,7 @@ class ExtensionDispatcher:
             components.identity.on_peer_started(peer, now)
             components.orphans.on_restarted(peer)
             components.roster.on_peer_started(now)
+            components.sightings.on_peer_started(peer)
             components.directory.on_peer_started(peer, now)
             components.usage.tell(peer)
         if is_new or description_before != _description(peer):

@@ -26,6 +26,7 @@ from ..identity.transport import MAX_ROUTED
 from ..membership.discovery import FEW_PEERS, PeerDiscovery
 from ..membership.failure_detection import FailureDetector
 from ..membership.persisted_peers import PersistedPeers
+from ..membership.sightings import Sightings
 from ..replication.lease_sync import Channels
 from ..state.component import Component, State
 from ..state.lease import MAX_UINT32
@@ -46,6 +47,7 @@ class RosterExchange(Component):
         discovery: PeerDiscovery,
         detector: FailureDetector,
         persisted_peers: PersistedPeers,
+        sightings: Sightings,
         channels: Channels,
     ) -> None:
         super().__init__(state)
@@ -53,6 +55,7 @@ class RosterExchange(Component):
         self._discovery = discovery
         self._detector = detector
         self._persisted_peers = persisted_peers
+        self._sightings = sightings
         self._channels = channels
         self._named: tuple[bytes, ...] = ()  # the peer addresses in the configuration
         self._own: set[bytes] = set()  # named addresses that are this node's
@@ -103,6 +106,7 @@ class RosterExchange(Component):
         retired = self._peers.retired
         peer = self._peers.get(node)
         retired[node] = at
+        self._sightings.note_retired(node, at)
         self._ledger.needs_review = True
         if len(retired) > MAX_RETIRED:
             oldest = min(retired, key=retired.__getitem__)
@@ -170,7 +174,7 @@ class RosterExchange(Component):
             if entry.verdict == IS_RETIRED and is_silent:
                 self.retire(entry.node, at, now)
             elif entry.verdict == IS_RETIRED and peer is None:
-                self._persisted_peers.forget_absent(entry.node)
+                self._sightings.note_retired(entry.node, at)
             elif entry.verdict == IS_DECLARED_DOWN and is_silent and peer is not None:
                 self.declare_down(peer, at, now)
             elif entry.locator != NO_LOCATOR and (peer is None or not peer.is_ddhcp or peer.is_unreachable):

@@ -89,7 +89,7 @@ class Inspection(Component):
         self._learning = components.learning
         self._claimer = components.claimer
         self._peer_log = components.peer_log
-        self._absent = components.persisted_peers.absent
+        self._absent = components.sightings.absent
         self._arbitration = components.arbitration
         self._orphans = components.orphans
         self._holds = components.own_blocks.holds
@@ -486,7 +486,7 @@ class Inspection(Component):
         return Counter(block.owner_address for block in claimed if not self.slots.is_slot_block(block.index))
 
     def absent(self, now: float) -> list[PeerView]:
-        """Return the mesh nodes of which only the name is left from before this node's start."""
+        """Return the mesh nodes of which only the name is known, from the store or from a peer."""
         up_s = now - self._context.started_at
         return [
             PeerView(

@@ -32,6 +32,7 @@ from .key_rotation import KeyRotation
 from .lease_query import LeaseQuery, Target
 from .lease_responder import LeaseResponder
 from .requests import Replays, Requests, RoundTrips, TokenBucket
+from .sightings_exchange import SightingsExchange
 
 WAIT_S: Final = 1.5  # for slow nodes in a lease query; the caller then asks again
 REPLIES_PER_S: Final = 200  # each costs about 0.1 ms and at most 1.1 kB
@@ -44,6 +45,7 @@ _Polled = tuple[dict[NodeIdentity, m.LeaseReply], set[NodeIdentity]]  # the repl
 _COSTS: Final = {
     m.ClientsRequest: 1, m.LeaseRequest: 1, m.ConfigSummary: 1, m.ConfigRequest: 4, m.ReservationsDigest: 10,
     m.HistoryRequest: 10, m.PeriodsRequest: 2, m.ReportRequest: 1, m.AlertUrlsRequest: 1, m.KeyRequest: 1,
+    m.SightingsRequest: 2,
 }  # fmt: skip
 
 
@@ -66,6 +68,7 @@ class ClusterDispatcher:
         self.history = HistoryExchange(self._send, round_trips)
         self.evidence = Evidence(node, self._send, round_trips)
         self.rotation = KeyRotation(node, feed, self._send, round_trips)
+        self.sightings = SightingsExchange(node, feed, self._send, round_trips)
         self.alert_urls = AlertUrlExchange(config, self._send, round_trips)
         self._sync = ConfigSync(config, self._send, round_trips, self.reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
@@ -74,7 +77,7 @@ class ClusterDispatcher:
         self._releases: Replays[m.LeaseReply] = Replays()
         self._timed = (
             self.lease_query, self.lease_query6, self._sync, self.confirmations, self.history.requests,
-            self._lease_polls, self.evidence, self.alert_urls.requests, self.rotation.requests,
+            self._lease_polls, self.evidence, self.alert_urls.requests, self.rotation.requests, self.sightings,
         )  # fmt: skip
         self._bucket = TokenBucket(REPLIES_PER_S, BURST)
         self._now = 0.0  # when the last message arrived, for the requests that follow from it
@@ -149,6 +152,10 @@ class ClusterDispatcher:
                 self.alert_urls.handle_request(source, message)
             case m.AlertUrlsReply():
                 self.alert_urls.requests.handle_reply(source, message.number, message, now)
+            case m.SightingsRequest():
+                self.sightings.handle_request(source, message, now)
+            case m.SightingsReply():
+                self.sightings.requests.handle_reply(source, message.number, message, now)
             case _:
                 self._sync.handle(source, message, now)
                 if isinstance(message, m.ConfigSummary):

@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from ...core.events import Sighting
 from ...core.ipv6.binding import Binding6
 from ...core.ipv6.holder import read_holder
 from ...core.ipv6.prefix import Prefix
@@ -68,10 +69,14 @@ _REPORT_REQUEST: Final = struct.Struct("!II?")  # number, offset, is trial
 _REPORT_REPLY: Final = struct.Struct("!I??")  # number, is trial, has more; followed by the data
 _KEY_REQUEST: Final = struct.Struct("!I4sB")  # number, key ID, step
 _KEY_REPLY: Final = struct.Struct("!I??")  # number, has key, is done
+_SIGHTINGS_REQUEST: Final = struct.Struct("!II16s")  # number, seconds of listening, the last identity so far
+_SIGHTINGS_REPLY: Final = struct.Struct("!I?")  # number, is informed; followed by sightings
+_SIGHTING: Final = struct.Struct("!16s8sIB")  # identity, node ID, age, length of the name that follows
 
 CLIENTS_BYTES: Final = MAX_MEMO_BYTES - 2 - _NUMBER.size - _CLIENTS_REPLY.size  # available for clients in one reply
 HISTORY_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1 - _NUMBER.size) // _HISTORY_ROW.size
 HOSTS_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1) // (_HOST.size + MAX_NAME_BYTES)
+SIGHTINGS_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1 - _SIGHTINGS_REPLY.size) // (_SIGHTING.size + MAX_NAME_BYTES)
 
 
 class MessageError(ValueError):
@@ -296,6 +301,24 @@ class AlertUrlsReply:
     data: bytes
 
 
+@dataclass(slots=True, frozen=True)
+class SightingsRequest:
+    """Asks a peer for the mesh nodes that it has not heard for ``listened_s``, with identities above ``after``."""
+
+    number: int
+    listened_s: int
+    after: bytes
+
+
+@dataclass(slots=True, frozen=True)
+class SightingsReply:
+    """A page of sightings by identity; all but the last are full. ``is_informed``: the sender has asked its peers."""
+
+    number: int
+    sightings: tuple[Sighting, ...]
+    is_informed: bool
+
+
 ConfigMessage = ConfigSummary | ConfigRequest | ConfigChunk | ReservationsDigest | ReservationsUpdate
 HistoryMessage = HistoryRequest | HistoryReply | PeriodsRequest | PeriodsReply
 ReportMessage = ReportRequest | ReportReply | AlertUrlsRequest | AlertUrlsReply
@@ -309,6 +332,8 @@ Message = (
     | ReportMessage
     | KeyRequest
     | KeyReply
+    | SightingsRequest
+    | SightingsReply
 )
 Send = Callable[[NodeIdentity, Message], None]
 
@@ -534,6 +559,25 @@ def _read_key_request(data: bytes) -> KeyRequest:
     return KeyRequest(number, key_id, KeyStep(step))
 
 
+def _write_sighting(sighting: Sighting) -> bytes:
+    name = sighting.name.encode("ascii", "replace")[:MAX_NAME_BYTES]
+    return _SIGHTING.pack(sighting.node, sighting.node_id, sighting.age_s, len(name)) + name
+
+
+def _read_sightings_reply(data: bytes) -> SightingsReply:
+    number, is_informed = _SIGHTINGS_REPLY.unpack_from(data)
+    sightings = []
+    position = _SIGHTINGS_REPLY.size
+    while position < len(data):
+        node, node_id, age_s, size = _SIGHTING.unpack_from(data, position)
+        position += _SIGHTING.size + size
+        name = data[position - size : position].decode("ascii")
+        if position > len(data) or size > MAX_NAME_BYTES or not name.isprintable():
+            raise ValueError("invalid sighting")
+        sightings.append(Sighting(node, node_id, name, age_s))
+    return SightingsReply(number, tuple(sightings), is_informed)
+
+
 # Type byte, decoder and encoder of each message.
 _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any], bytes]]]] = {
     ClientsRequest: (
@@ -594,6 +638,16 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
         53,
         lambda data: AlertUrlsReply(_NUMBER.unpack_from(data)[0], data[_NUMBER.size :]),
         lambda m: _NUMBER.pack(m.number) + m.data,
+    ),
+    SightingsRequest: (
+        54,
+        lambda data: SightingsRequest(*_SIGHTINGS_REQUEST.unpack_from(data)),
+        lambda m: _SIGHTINGS_REQUEST.pack(m.number, m.listened_s, m.after),
+    ),
+    SightingsReply: (
+        55,
+        _read_sightings_reply,
+        lambda m: _SIGHTINGS_REPLY.pack(m.number, m.is_informed) + b"".join(map(_write_sighting, m.sightings)),
     ),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}
