@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import math
+import random
 import re
 from contextlib import closing
 from dataclasses import replace
@@ -13,6 +14,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from ddhcp.control_protocol import node_table
+from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.failover import roster
 from ddhcp.core.membership import persisted_peers, sightings
@@ -354,6 +356,21 @@ def test_a_sighting_with_a_malformed_name_is_refused(name):
     assert messages.read(messages.write(reply)) == reply
     with pytest.raises(messages.MessageError):
         messages.read(messages.write(reply)[:-1] + name)
+
+
+def test_an_observer_that_has_left_is_not_missed_after_restarts():
+    mesh = Mesh()
+    swarm = mesh.swarm
+    laptop = len(NAMES)
+    swarm.add(Node(replace(CONFIG, name="laptop", serves_clients=False), random.Random(1)))
+    swarm.feed(laptop, e.Start())
+    swarm.feed(laptop, e.ServerLinkUp(swarm.server_mac(laptop), swarm.addresses[laptop]))
+    swarm.run_for(60)
+    swarm.feed(laptop, e.Stop())
+    swarm.run_for(5)
+    mesh.boot(1, is_wiped=False)
+    mesh.boot(0)
+    assert mesh.texts() == {"5 of 5 nodes heard."}
 
 
 def test_a_partner_does_not_ask_who_is_missing():

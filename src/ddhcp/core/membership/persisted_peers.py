@@ -38,6 +38,11 @@ MAX_ROWS = 1024  # further peers are not persisted
 ABSENT_KEPT_S = 7 * 86400.0
 
 
+def _was_only_observer(peer: Peer) -> bool:
+    """Return whether a peer has left without ever serving. Its name is not stored, so that no status misses it."""
+    return peer.has_left and not peer.has_served and not peer.partner_address
+
+
 class PersistedPeers(Component):
     """Writes the known ddhcp peers to the lease store, and restores them at startup."""
 
@@ -150,6 +155,7 @@ class PersistedPeers(Component):
             peer.partner_address, peer.gone_at, self._partners.has_left_share(peer),
             peer.capabilities, self._context.transport.locator(peer.address), peer.address in self._peers.retired,
             peer.has_failed and bool(peer.partner_address or self._silences_s.get(peer.address)), peer.takeover_rank,
+            _was_only_observer(peer),
         )  # fmt: skip
 
     def save_partners(self, now: float, *, step_s: float = 0.0) -> None:
@@ -289,7 +295,7 @@ class PersistedPeers(Component):
             address=peer.address,
             node_id=peer.node_id,
             known_until=until,
-            name=peer.name,
+            name="" if _was_only_observer(peer) else peer.name,
             partner_address=peer.partner_address,
             is_down=peer.is_down,
             locator=b"" if locator == peer.address else locator,
