@@ -483,7 +483,8 @@ def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_
         change(unnamed, "Label", {"label": "Küche"})
     go(page, "changes")
     log = page.locator("#changes > li")
-    expect(log.first).to_contain_text(re.compile("label 02:00:5e:10:00:08.*Zoë"))
+    labelled = re.compile("label 02:00:5e:10:00:08.*Zoë")
+    expect(log.first).to_contain_text(labelled)
     with page.expect_download() as download:
         press(page, "Export settings")
     download.value.save_as(backup := tmp_path / "backup.toml")
@@ -499,7 +500,7 @@ def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_
     expect(log.first).to_contain_text("1 changed, 1 removed")
     change(page, "Undo")
     assert c.OPT_NTP_SERVERS in pair.reboot(client).reply.options
-    expect(log.nth(3)).to_contain_text("Zoë")
+    expect(log.nth(3)).to_contain_text(labelled)  # until the list is refreshed, this row is Zoë's other change
     log.nth(3).get_by_role("button", name="Restore").click()
     confirm(page)
     assert pair.shared().endswith(backup.read_text())

@@ -171,14 +171,17 @@ def test_service_life_cycle(machine: Machine, links: None, tmp_path: Path) -> No
     def there(*command: str) -> bool:
         return subprocess.run(machine.command(*command), stdin=subprocess.DEVNULL, check=False).returncode == 0
 
+    def wait_for_journal(event: str, text: str) -> None:
+        wait_until(lambda: text in run_there("journalctl", f"DDHCP_EVENT={event}"), TIMEOUT_S, f"{text} in {event}")
+
     run_there("systemctl", "enable", "--now", "ddhcp@mesh")
     assert re.search(r"^CapEff:\t0000000000002400$", process(machine), re.MULTILINE)  # NET_BIND_SERVICE and NET_RAW
     assert not re.search(r"^Uid:.*\b0\b", process(machine), re.MULTILINE)
     address = lease(tmp_path)
     assert [row["address"] for row in json.loads(fetch("/api/v1/leases"))["leases"]] == [address]
-    assert 'ddhcp_leases{state="leased"} 1.0' in fetch("/metrics")
+    wait_until(lambda: 'ddhcp_leases{state="leased"} 1.0' in fetch("/metrics"), TIMEOUT_S, "the cached count", 0.2)
     assert fetch("/").startswith("<!doctype html>")
-    assert address in run_there("journalctl", "DDHCP_EVENT=lease-granted")
+    wait_for_journal("lease-granted", address)
     read_names = (
         "setpriv",
         "--reuid=nobody",
@@ -200,7 +203,7 @@ def test_service_life_cycle(machine: Machine, links: None, tmp_path: Path) -> No
     configuration = machine.path("/etc/ddhcp/mesh.toml")
     configuration.write_text(configuration.read_text().replace("[dhcp]", "[dhcp]\nlease-time = 240"))
     run_there("systemctl", "reload", "ddhcp@mesh")
-    assert "lease-time" in run_there("journalctl", "DDHCP_EVENT=reloaded")
+    wait_for_journal("reloaded", "lease-time")
     configuration.write_text(f"{configuration.read_text()}[nonsense]\n")
     assert not there("systemctl", "reload", "ddhcp@mesh"), "an invalid file must fail the reload"
     configuration.write_text(configuration.read_text().replace("[nonsense]", ""))

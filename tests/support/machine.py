@@ -126,7 +126,8 @@ class Machine:
     def reboot(self) -> None:
         """Shut down through systemd and boot again."""
         assert self._nspawn is not None
-        self.run("systemctl", "reboot")
+        # The shutdown may kill systemctl before it exits.
+        subprocess.run(self.command("systemctl", "reboot"), stdin=subprocess.DEVNULL, check=False)
         self._nspawn.wait(BOOT_PATIENCE_S)
         self.boot()
 

@@ -318,7 +318,9 @@ def test_clients_without_a_server_are_started_and_stopped(net: Network, monkeypa
     assert main.main(["clt-start", "0", "2", "--client", "builtin"]) == 0
     clients = Clients(net)
     assert clients.on_realm(0) == [0, 1]
-    assert all("ddhcp.testbed.dhcpclient" in clients.get(n).programs[0].command for n in (0, 1))
+    wait_until(  # a process has no command line until its exec is complete
+        lambda: all("ddhcp.testbed.dhcpclient" in clients.get(n).programs[0].command for n in (0, 1)), 30, "the clients"
+    )
     assert main.main(["clt-stop", "0"]) == 0
     assert clients.numbers() == []
     assert net.processes() == []

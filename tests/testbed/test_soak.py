@@ -161,7 +161,8 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.netns
 @pytest.mark.slow
 def test_a_short_soak_finds_no_failure_and_keeps_the_logs(tmp_path: Path) -> None:
-    result = run("--minutes", "0.25", "--clients", "20", "--seed", "3", "--logs", str(tmp_path / "logs"))
+    # Timing changes the random draws. With 20 clients, about one run in 700 would have no release.
+    result = run("--minutes", "0.25", "--clients", "40", "--seed", "3", "--logs", str(tmp_path / "logs"))
     assert result.returncode == 0, result.stdout + result.stderr
     assert result.stdout.endswith("No failure.\n")
     counts = {

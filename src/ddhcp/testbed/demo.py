@@ -234,8 +234,11 @@ class Demo:
             self._console.print()
             self._console.note(f"$ ddhcpctl {' '.join(command)}        (realm {realm})")
             ctl.main(["-C", str(self._nodes[realm].socket), *command])
-        if not all(node.statistics().get("swarm.replica_leases", 0) for node in self._nodes[1:]):
-            raise DemoFailed(f"the lease of {address} was not replicated to both other nodes")
+        self._wait(
+            f"a replica of {address} on both other nodes",
+            lambda: all(node.statistics().get("swarm.replica_leases", 0) for node in self._nodes[1:]),
+            _LEASE_TIMEOUT_S,
+        )
 
     def _kill_first_node(self) -> None:
         self._console.heading(FAILURE)

@@ -5,6 +5,7 @@ for host in 2 3; do
 done
 curl --fail --noproxy '*' --cacert /etc/ddhcp/lan.crt https://192.168.1.2:8067/healthz
 ddhcpctl drain
-while ddhcpctl status || [ -e /run/ddhcp/lan/ddhcp.pid ]; do sleep 0.1; done
-flock /var/lib/ddhcp/lan/leases.sqlite.lock true
+# Until the service is inactive, its ports may be open, and systemd has yet to remove /run/ddhcp/lan.
+[ ! -d /run/systemd/system ] || eventually sh -c 'systemctl is-active ddhcp@lan | grep -x inactive'
+eventually test ! -e /run/ddhcp/lan/ddhcp.pid
 ddhcp -d -F /etc/ddhcp/lan.toml
