@@ -24,9 +24,9 @@ _ROOT = Path(__file__).resolve().parents[3]
 _GRANTED = ("bound", "renew")
 _CLIENT_SCRIPT = """#!/bin/sh
 case $1 in
-bound | renew) ip address replace "$ip/$mask" dev eth0
-    [ -z "$router" ] || ip route replace default via "${router%% *}"
-    echo "$router/$dns" >"${0%/*}/options" ;;
+bound | renew) echo "$router/$dns" >"${0%/*}/options" # first, since tests read it once the route works
+    ip address replace "$ip/$mask" dev eth0
+    [ -z "$router" ] || ip route replace default via "${router%% *}" ;;
 deconfig) ip -4 address flush dev eth0 ;;
 esac
 echo "$1 $ip" >>"${0%/*}/events"
