@@ -68,7 +68,7 @@ def lease(swarm: VirtualSwarm, node: int, client: int, subnet: Subnet, **options
 
 
 def counts(swarm: VirtualSwarm, node: int, subnet: Subnet) -> tuple[int, int, int]:
-    usage = next(each for each in swarm.nodes[node].subnets.usage(swarm.now) if each.network == subnet.network)
+    usage = swarm.nodes[node].subnets.views(swarm.now, at=subnet.network.prefix + 1)[0].usage
     return usage.size, usage.used, usage.free
 
 

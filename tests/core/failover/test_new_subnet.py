@@ -42,7 +42,7 @@ class GrowingLan(VirtualLan):
             self.run_for(self.rng.random() / 2)
 
     def free_here(self, number):
-        return self.nodes[number].subnets.views(self.now)[-1].free_here
+        return self.nodes[number].subnets.views(self.now)[-1].usage.free_here
 
 
 @pytest.mark.slow

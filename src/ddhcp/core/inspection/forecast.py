@@ -49,6 +49,11 @@ class Forecast:
     is_bound: bool = False  # another client's binding is among the causes
     timer_s: float = 0.0  # until the timer counts the missing servers as down there; infinity without a timer
 
+    @property
+    def latest_s(self) -> float:
+        """The seconds until the wait has ended, if no operator declares the missing servers down."""
+        return self.timer_s + self.wait_s
+
     def __bool__(self) -> bool:
         return bool(self.missing) or self.needs_release or self.wait_s > 0
 
@@ -75,7 +80,6 @@ class ForecastInspection(Component):
         self._detector = components.detector
         self._losses = components.losses
         self._partners = components.partners
-        self._standing = components.standing
         self._wait_rules = components.waits
 
     def at(self, address: Address, now: float) -> Forecast:
@@ -115,25 +119,11 @@ class ForecastInspection(Component):
         """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down too."""
         return self._if_lost(self._with_missing_partners(missing), index, None, now)
 
-    def timed_s(self, missing: list[NodeIdentity], index: BlockIndex, lease: Lease | None, now: float) -> float:
-        """Return the seconds until the timers for missing servers have ended, and the waits that follow them.
+    def of_renewals(self, lease: Lease, now: float) -> Forecast:
+        """Return the wait for the missing servers that may have renewed a binding."""
+        return self._if_lost(self._missing_voters(lease), self._context.pool.index_of(lease.address), lease, now)
 
-        The waits are for a binding, or else for a block's free addresses. The result is infinity without a timer.
-        """
-        peers = self._with_missing_partners(missing) if lease is None else self._missing_voters(lease)
-        ends = [now]
-        for peer in peers:
-            down_at = self._down_at(peer, index, now)
-            lacks_copy = lease is None and (len(peers) > 1 or self._losses.if_declared(peer.address, now).lacks_copy)
-            loss = self._losses.by_timer(peer.address, down_at, lacks_copy=lacks_copy)
-            ends_at = self._times.wait_ends_at(self._times.row_of(peer.address), loss, index, lease)
-            if down_at < math.inf and not self._leases.has_block(index) and not self._standing.is_back_from_stop:
-                # A partner's right to unclaimed blocks ends when no claim of that partner can still run.
-                ends_at = min(ends_at, self._arbitration.arbitrates_until(peer, index))
-            ends.append(ends_at)
-        return max(ends) - now
-
-    def _down_at(self, peer: Peer, index: BlockIndex | None, now: float) -> float:
+    def down_at(self, peer: Peer, index: BlockIndex | None, now: float) -> float:
         """Return when the timer counts a missing peer as down in a stored block, or else everywhere."""
         replicas = None if index is None else self._replica_sets.get(index)
         if replicas is not None and peer in replicas.peers:
@@ -175,7 +165,7 @@ class ForecastInspection(Component):
         address = lease.address
         replicas = self._replica_sets.at(address)
         must_agree = self._missing_voters(lease)
-        renewed = self._if_lost(must_agree, replicas.index, lease, now)
+        renewed = self.of_renewals(lease, now)
         forecast = Forecast(renewed.missing, is_bound=True, timer_s=renewed.timer_s)
         wait_s = self._wait_inspection.while_bound(lease, now).ends_at - now
 
@@ -238,7 +228,7 @@ class ForecastInspection(Component):
         for peer in peers:
             loss = self._losses.if_declared(peer.address, now, with_others=len(peers) > 1)
             wait_s = self._times.wait_ends_at(self._times.row_of(peer.address), loss, index, lease) - now
-            timer_s = self._down_at(peer, index, now) - now
+            timer_s = self.down_at(peer, index, now) - now
             forecast |= Forecast(frozenset([peer.address]), wait_s=wait_s, timer_s=timer_s)
         return forecast
 

@@ -10,13 +10,14 @@ for an IPv6 address or prefix in the lease table.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from ...dhcp import constants as c
 from ...primitives.identifiers import LOW_HALF, MAX_SLOT, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..clients.subnets.network_options import HOST_MASK, addresses_in
+from ..events import ClientLink6
 from ..identity.peer import Peer
 from ..ipv6.prefix import address_text
 from ..pool import dotted
@@ -28,6 +29,7 @@ from ..wiring import Components
 
 MAX_SERVERS: Final = 16  # listed for one subnet
 _SAMPLED_BLOCKS: Final = 64  # of a scope, in search of one that this node can claim
+_NO_LINK: Final = ClientLink6("", b"", 0, ())
 _ADDRESS6_SIZE: Final = 16
 _OPT6_DNS_SERVERS: Final = 23  # RFC 3646; a DHCPv4 server does not load the DHCPv6 codec
 
@@ -78,11 +80,6 @@ class ReachInspection(Component):
         self._components = components
 
     @property
-    def plan(self) -> object:
-        """A value that is replaced whenever the subnets change."""
-        return self._leases.plan
-
-    @property
     def has_partners(self) -> bool:
         """Whether this node has a failover partner, running or not."""
         return bool(self._peers.partners)
@@ -104,9 +101,10 @@ class ReachInspection(Component):
 
     def subnets(self) -> list[SubnetReach]:
         """Describe the IPv4 subnets, and then the IPv6 subnets."""
-        return [*self._subnets4(), *self._subnets6()]
+        return [*self.subnets4(), *self.subnets6()]
 
-    def _subnets4(self) -> list[SubnetReach]:
+    def subnets4(self) -> list[SubnetReach]:
+        """Describe the IPv4 subnets, in the order of their scopes."""
         plan = self._leases.plan
         policy = self._context.config.policy
         selector = self._components.policies.subnets
@@ -135,7 +133,8 @@ class ReachInspection(Component):
         _add_relays({plan.network_of(scope).prefix: reach for scope, reach in by_scope.items()}, arrivals)
         return list(by_scope.values())
 
-    def _subnets6(self) -> list[SubnetReach]:
+    def subnets6(self) -> list[SubnetReach]:
+        """Describe the IPv6 subnets, in the order of the policy."""
         plan = self._leases.plan
         dhcp6 = self._components.dhcp6
         slots = plan.slots
@@ -237,22 +236,31 @@ class ReachInspection(Component):
         """Return the router and DNS servers of a served subnet, before classes and reservations apply."""
         return self._told6(subnet) if subnet.is_ipv6 else self._told4(subnet)
 
-    def _told6(self, subnet: SubnetReach) -> Told:
-        """Nothing is lacking in IPv6, since routers advertise themselves, and often the DNS servers."""
+    def options6(self, subnet: SubnetReach) -> dict[int, bytes]:
+        """Return the options of an IPv6 subnet, before classes and reservations apply."""
         dhcp6 = self._components.dhcp6
         assert dhcp6 is not None
-        link = dhcp6.links.links[next(iter(subnet.links or dhcp6.links.links))]  # any link for a relayed subnet
-        options = dhcp6.default_options(link, self._context.config.policy.subnets6[subnet.number])
-        value = options.get(_OPT6_DNS_SERVERS, b"")
+        links = dhcp6.links.links
+        link = links[next(iter(subnet.links or links))] if links else _NO_LINK  # any link for a relayed subnet
+        return dhcp6.default_options(link, self._context.config.policy.subnets6[subnet.number])
+
+    def _told6(self, subnet: SubnetReach) -> Told:
+        """Nothing is lacking in IPv6, since routers advertise themselves, and often the DNS servers."""
+        value = self.options6(subnet).get(_OPT6_DNS_SERVERS, b"")
         starts = range(0, len(value), _ADDRESS6_SIZE)
         servers = [address_text(int.from_bytes(value[at : at + _ADDRESS6_SIZE], "big")) for at in starts]
         return Told(lacks_router=False, lacks_dns=False, dns_servers=servers)
 
+    def options4(self, subnet: SubnetReach) -> Mapping[int, bytes]:
+        """Return the options of an IPv4 subnet, before classes and reservations apply."""
+        policies = self._components.policies
+        link = policies.links.get(next(iter(subnet.links or policies.links), ""))  # any link for a relayed subnet
+        return policies.subnet_options(link, ScopeNumber(subnet.number))
+
     def _told4(self, subnet: SubnetReach) -> Told:
         policies = self._components.policies
-        link = policies.links[next(iter(subnet.links or policies.links))]  # any link for a relayed subnet
         scope = ScopeNumber(subnet.number)
-        options = policies.subnet_options(link, scope)
+        options = self.options4(subnet)
         own = self._leases.plan.subnet(scope)
         configured = policies.node_options if own is None else {**policies.node_options, **own.profile.options}
         # An empty value is how the operator suppresses an option on purpose.

@@ -27,6 +27,7 @@ from ..state.lease import SELF
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import RedundancyView, ReplicaPeerView, WaitView
 from ..wiring import Components
+from .forecast import ForecastInspection
 from .waits import WaitInspection
 
 # Phases that users see besides the partner states of ``authority/partners.py``.
@@ -49,13 +50,14 @@ def _coarse_state(peer: Peer, phase: str) -> str:
 class RedundancyInspection(Component):
     """Builds the view of a node's failover state."""
 
-    def __init__(self, components: Components) -> None:
+    def __init__(self, components: Components, waits: WaitInspection, forecast: ForecastInspection) -> None:
         super().__init__(components)
         self._components = components
         self._standing = components.standing
         self._partners = components.partners
         self._wait_rules = components.waits
-        self.waits = WaitInspection(components)
+        self._running_waits = waits
+        self._forecast = forecast
 
     def view(self, name_of: Callable[[NodeIdentity], str], now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
@@ -72,7 +74,7 @@ class RedundancyInspection(Component):
             if self._lacks_replicas(replicas, knows_candidate=knows_candidate):
                 unreplicated += leased
                 unreplicated6 += leased6
-        waits = self.waits.all(now)
+        waits = self._running_waits.all(now)
         recovering_s = _longest_s(waits, OWN_FREE)
         takeover_s = _longest_s(waits, PARTNERS_FREE)
         watched = [channel.peer for channel in channels.all() if channels.is_watched(channel.peer)]
@@ -145,7 +147,7 @@ class RedundancyInspection(Component):
             ends_s=ends_s if 0 < ends_s < NEVER / 2 else None,
             locator=context.transport.locator(peer.address),
             is_heard=is_heard and state == "unreachable",
-            withholds_s=self.waits.of_partner(peer.address, now) if state == "up" else 0.0,
+            withholds_s=self._running_waits.of_partner(peer.address, now) if state == "up" else 0.0,
         )
 
     def _phase(self, peer: Peer, now: float) -> str:
@@ -158,29 +160,23 @@ class RedundancyInspection(Component):
             is_synchronised = state is NORMAL and channels.has_compared(peer, self._standing.unconfirmed_at)
             if peer.partner_address and not self._standing.state.is_confirmed and not is_synchronised:
                 return UNCONFIRMED
-        if state is NORMAL:
-            for replicas in self._replica_sets.shared_with(peer.address):
-                if any(now < self._wait_rules.for_recovery(replicas, node).ends_at for node in (SELF, peer.address)):
-                    return RECOVERING
-        return state.name
+        return RECOVERING if state is NORMAL and now < self._recovered_at(peer) else state.name
+
+    def _recovered_at(self, peer: Peer) -> float:
+        """Return when the last wait ends for records that this node or a peer has lost in their common blocks."""
+        shared = self._replica_sets.shared_with(peer.address)
+        ends = [self._wait_rules.for_recovery(each, node).ends_at for each in shared for node in (SELF, peer.address)]
+        return max(ends, default=LONG_AGO)
 
     def _ends_at(self, peer: Peer, phase: str, takeover_s: float, now: float) -> float:
         """Return when a peer's state, or the wait in it, ends without a message or command."""
         if phase == DOWN.name:
             return now + takeover_s
         if phase == RECOVERING:
-            shared = self._replica_sets.shared_with(peer.address)
-            nodes = (SELF, peer.address)
-            return max(self._wait_rules.for_recovery(replicas, node).ends_at for replicas in shared for node in nodes)
+            return self._recovered_at(peer)
         if phase != NORMAL.name and now < self._standing.ends_at < math.inf:
             return self._standing.ends_at  # this node is back from an absence, and waits for its partners until then
-        if self._partners.is_heard(peer, now):
-            return math.inf  # each sign of the peer restarts the timer
-        return self._down_everywhere_at(peer)
-
-    def _down_everywhere_at(self, peer: Peer) -> float:
-        """Return when the last timer for a peer ends. A mesh node has only those of its replica sets."""
         if peer.partner_address or not peer.is_unreachable:
-            return self._components.detector.down_at(peer, None)
-        shared = self._replica_sets.shared_with(peer.address)
-        return max([self._components.selector.down_at(replicas, peer) for replicas in shared], default=math.inf)
+            return self._forecast.down_at(peer, None, now)
+        shared = self._replica_sets.shared_with(peer.address)  # a mesh node has only the timers of its replica sets
+        return max([self._forecast.down_at(peer, each.index, now) for each in shared], default=math.inf)

@@ -12,17 +12,23 @@ from dataclasses import dataclass
 
 from ...primitives.identifiers import ScopeNumber
 from ..ipv6.prefix import BITS
+from ..policy import PrefixPool
 from ..state.component import Component
 from ..wiring import Components
 
 
 @dataclass(slots=True)
 class Room:
-    """Pools that serve the same clients, with their dynamic addresses or prefixes in the whole swarm."""
+    """Pools that serve the same clients, with their dynamic addresses or prefixes in the whole swarm.
+
+    ``free_here``: those that this node can lease without a peer and without claiming a block.
+    """
 
     scopes: tuple[ScopeNumber, ...]
-    size: int
-    free: int
+    size: int = 0
+    used: int = 0
+    free: int = 0
+    free_here: int = 0
 
 
 class RoomInspection(Component):
@@ -46,7 +52,7 @@ class RoomInspection(Component):
         alone: list[ScopeNumber] = []
         for subnet in served:  # a subnet without an ordinary range counts with its classes' ranges
             alone += [subnet] if plan.size_of(subnet) else plan.scopes_of(subnet)
-        return self._count(shared, alone, now)
+        return self._rooms(shared, alone, now)
 
     def ipv6(self, now: float) -> list[Room]:
         """Return the room in the served IPv6 subnets and prefix pools."""
@@ -61,30 +67,40 @@ class RoomInspection(Component):
         for_all = {scope for scope, pool in pools.items() if not pool.only}
         shared = [tuple([scope for scope in scopes if scope in for_all]) for scopes in dhcp6.links.alternatives()]
         alone = [scope for scope, pool in pools.items() if not (pool.is_class_range and pool.subnet in ordinary)]
-        return self._count(shared, alone, now)
+        return self._rooms(shared, alone, now)
 
-    def _count(self, shared: list[tuple[ScopeNumber, ...]], others: Iterable[ScopeNumber], now: float) -> list[Room]:
+    def _rooms(self, shared: list[tuple[ScopeNumber, ...]], others: Iterable[ScopeNumber], now: float) -> list[Room]:
         """Return a room for each ``shared`` group, and for each of the ``others`` that is in no group."""
         grouped = {scope for scopes in shared for scope in scopes}
         groups: list[tuple[ScopeNumber, ...]] = [(scope,) for scope in others if scope not in grouped]
-        rooms = []
-        for scopes in sorted({*shared, *groups}):
-            counts = [self._components.usage.count(scope, now) for scope in scopes]
-            rooms.append(Room(scopes, sum(size for size, _, _ in counts), sum(free for _, _, free in counts)))
+        rooms = [self.count(scopes, now) for scopes in sorted({*shared, *groups})]
         return [room for room in rooms if room.size]
+
+    def count(self, scopes: Iterable[ScopeNumber], now: float) -> Room:
+        """Add up the size and use of some pools."""
+        room = Room(tuple(scopes))
+        for scope in room.scopes:
+            size, used, free = self._components.usage.count(scope, now)
+            room.size += size
+            room.used += used
+            room.free += free
+            room.free_here += self._leases.free_in_scope(scope)
+        return room
 
     def name_of(self, scope: ScopeNumber) -> str:
         """Return the network of a pool's subnet, or the prefix of a prefix pool."""
         plan = self._leases.plan
-        if plan.slots is None or scope < plan.ipv4_scopes:
-            return str(plan.network_of(scope))
+        pool = self.prefix_pool(scope)
+        return str(plan.network6_of(scope) or plan.network_of(scope)) if pool is None else str(pool.prefix)
+
+    def prefix_pool(self, scope: ScopeNumber) -> PrefixPool | None:
+        """Return the prefix pool that a scope stands for; None for a pool of addresses."""
+        plan = self._leases.plan
         number = scope - plan.ipv4_scopes
-        pool = plan.slots.pools[number]
-        subnet = plan.slots.subnets[pool.subnet]
-        if pool.length == BITS:
-            return str(subnet.network)
+        if plan.slots is None or number < 0 or plan.slots.pools[number].length == BITS:
+            return None
         # A subnet's pool numbers end with its prefix pools, of which those for classes come first.
-        numbers = plan.slots.pools_of[pool.subnet]
-        prefix_pools = sorted(subnet.prefix_pools, key=lambda prefix_pool: not prefix_pool.only)
-        from_end = numbers.index(number) - len(numbers)
-        return str(prefix_pools[from_end].prefix)
+        subnet = plan.slots.pools[number].subnet
+        numbers = plan.slots.pools_of[subnet]
+        prefix_pools = sorted(plan.slots.subnets[subnet].prefix_pools, key=lambda pool: not pool.only)
+        return prefix_pools[numbers.index(number) - len(numbers)]

@@ -174,17 +174,15 @@ class ServiceInspection(Component):
 
     def _summary_of_unanswered(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
         """Summarise the unanswered clients. Those that their next attempt will serve count only if no others exist."""
-        if not clients:
-            return None
-        latest = dict(self._decisions.since(now - RECENT_S))
-        stuck = [(chaddr, tries) for chaddr, tries in clients if not self._is_shortage_over(chaddr, latest.get(chaddr))]
+        stuck = [(chaddr, tries) for chaddr, tries in clients if not self._is_shortage_over(chaddr)]
         if (summary := self._summary(stuck, now)) is not None:
             return summary
         summary = self._summary(clients, now)
         return None if summary is None else replace(summary, reason=SHORTAGE_OVER, is_failing=False)
 
-    def _is_shortage_over(self, chaddr: bytes, decision: Decision | None) -> bool:
+    def _is_shortage_over(self, chaddr: bytes) -> bool:
         """Return whether a new client found no free address, but will get one at its next attempt."""
+        decision = next(reversed(self._decisions.of(chaddr)), None)
         if decision is None or decision.reason not in NO_ADDRESS_REASONS or not self._context.can_commit:
             return False
         scope = self._leases.plan.scope_at(decision.wanted_in)

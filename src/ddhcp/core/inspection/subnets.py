@@ -19,43 +19,26 @@ from ..policy import Network
 from ..pool import Pool
 from ..state.component import Component
 from ..wiring import Components
-from .reach import ReachInspection
-from .room import RoomInspection
+from .reach import ReachInspection, SubnetReach
+from .room import Room, RoomInspection
 from .subnets6 import Subnet6Inspection
 from .supply import SupplyInspection
 from .tables import Inspection
 
 
 @dataclass(slots=True)
-class SubnetUsage:
-    """The dynamic addresses of a subnet in the whole swarm. ``is_served``: this node has clients there."""
-
-    scope: ScopeNumber
-    network: Network
-    size: int
-    used: int
-    free: int
-    is_served: bool
-
-
-@dataclass(slots=True)
 class SubnetView:
-    """A subnet with its effective settings. ``servers``: the server link addresses of the nodes that serve it.
+    """A subnet with its effective settings. ``servers``: the server link addresses of the nodes that serve it."""
 
-    ``free_here``: the free addresses that this node can lease without a peer and without claiming a block.
-    """
-
-    name: str
-    usage: SubnetUsage
+    reach: SubnetReach
+    usage: Room
     ranges: tuple[Span, ...]
     reservations: int
     lease_time_s: int
     routers: list[Address]
     dns_servers: list[Address]
-    interfaces: list[str]
     relays: tuple[Network, ...]
     servers: list[NodeIdentity]
-    free_here: int
 
 
 class SubnetInspection(Component):
@@ -67,9 +50,8 @@ class SubnetInspection(Component):
         self.reach = ReachInspection(components)
         self.room = RoomInspection(components)
         self.supply = SupplyInspection(components, self.room, inspect)
-        self.ipv6 = Subnet6Inspection(components, self.reach)
+        self.ipv6 = Subnet6Inspection(components, self.reach, self.room)
         self._policies = components.policies
-        self._usage = components.usage
         self._relays = components.relays
         self._exchange = components.subnet_exchange
 
@@ -98,68 +80,43 @@ class SubnetInspection(Component):
         network = self._leases.plan.network_at(address)
         return network is not None and self._has_ranges(network)
 
-    def reservations_only(self) -> list[Network]:
-        """Return the served subnets that have no dynamic addresses, not even for a class."""
-        plan = self._leases.plan
-        served = [
-            plan.subnet(scope) for scope in sorted(self._policies.subnets.served()) if not self._has_ranges(scope)
-        ]
-        return [subnet.network for subnet in served if subnet is not None and not subnet.is_dynamic]
-
     def _has_ranges(self, subnet: ScopeNumber) -> bool:
         plan = self._leases.plan
         return any(map(plan.size_of, plan.scopes_of(subnet)))
 
-    def usage(self, now: float) -> list[SubnetUsage]:
+    def usage(self, now: float) -> dict[ScopeNumber, Room]:
         """Count the total, used and free addresses of each subnet. A removed one is left out once it is unused."""
         plan = self._leases.plan
-        served = self._policies.subnets.served()
-        usages = []
-        for number in plan.subnet_scopes():
-            counts = [self._usage.count(scope, now) for scope in plan.scopes_of(number)]
-            size = sum(scope_size for scope_size, _, _ in counts)
-            used = sum(scope_used for _, scope_used, _ in counts)
-            free = sum(scope_free for _, _, scope_free in counts)
-            usages.append(SubnetUsage(number, plan.network_of(number), size, used, free, number in served))
-        return [usage for usage in usages if usage.used or not self.reach.is_abandoned(usage.scope)]
+        rooms = {scope: self.room.count(plan.scopes_of(scope), now) for scope in plan.subnet_scopes()}
+        return {scope: room for scope, room in rooms.items() if room.used or not self.reach.is_abandoned(scope)}
 
-    def views(self, now: float) -> list[SubnetView]:
-        """Describe each subnet, in the order of their addresses."""
-        reserved: Counter[int] = Counter()
-        for first, last, network in self._leases.plan.network_spans():
-            reserved[network] += self._context.config.policy.hosts.count(first, last)
-        ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
-        return [self._view(usage, reserved[usage.scope]) for usage in ordered]
-
-    def view_at(self, address: Address, now: float) -> SubnetView | None:
-        """Describe the subnet of an address, without counting its reservations."""
-        network = self.network_at(address)
-        return next((self._view(usage, 0) for usage in self.usage(now) if usage.network == network), None)
-
-    def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
-        context = self._context
+    def views(self, now: float, at: Address | None = None) -> list[SubnetView]:
+        """Describe each subnet, in the order of their addresses, or only the subnet of the address ``at``."""
         plan = self._leases.plan
-        links = self._policies.links
-        subnet = plan.subnet(usage.scope)
-        address = plan.address_in(usage.scope)
-        interfaces = [name for name, scopes in self._policies.subnets.on_links.items() if usage.scope in scopes]
-        link = links[interfaces[0]] if interfaces else next(iter(links.values()), None)
-        options = self._policies.subnet_options(link, usage.scope)
-        servers = self.reach.serving(address)
+        reserved: Counter[int] = Counter()
+        for first, last, network in plan.network_spans():
+            reserved[network] += self._context.config.policy.hosts.count(first, last)
+        reaches = {reach.number: reach for reach in self.reach.subnets4()}
+        usage = self.usage(now)
+        scopes = [scope for scope in usage if at is None or plan.network_of(scope) == self.network_at(at)]
+        scopes.sort(key=lambda scope: plan.network_of(scope).prefix)
+        return [self._view(scope, reaches[scope], usage[scope], reserved[scope]) for scope in scopes]
+
+    def _view(self, scope: ScopeNumber, reach: SubnetReach, usage: Room, reservations: int) -> SubnetView:
+        plan = self._leases.plan
+        subnet = plan.subnet(scope)
+        options = self.reach.options4(reach)
+        servers = self.reach.serving(plan.address_in(scope))
         return SubnetView(
-            name=subnet.name if subnet is not None else str(usage.network),
+            reach=reach,
             usage=usage,
-            ranges=merge_spans(
-                [span for scope in plan.scopes_of(usage.scope) for span in plan.configured_spans(scope)]
-            ),
+            ranges=merge_spans([span for each in reach.scopes for span in plan.configured_spans(each)]),
             reservations=reservations,
-            lease_time_s=self._lease_time_s(usage.scope),
+            lease_time_s=self._lease_time_s(scope),
             routers=addresses_in(options.get(c.OPT_ROUTER, b"")),
             dns_servers=addresses_in(options.get(c.OPT_DNS, b"")),
-            interfaces=interfaces,
             relays=subnet.relays if subnet is not None else (),
-            servers=[context.address, *servers] if usage.is_served else servers,
-            free_here=sum(map(self._leases.free_in_scope, plan.scopes_of(usage.scope))),
+            servers=[self._context.address, *servers] if reach.is_served else servers,
         )
 
     def _lease_time_s(self, scope: ScopeNumber) -> int:

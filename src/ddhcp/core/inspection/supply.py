@@ -30,7 +30,6 @@ from .tables import Inspection
 
 SAMPLED_BLOCKS: Final = 32  # of a scope's unclaimed ones
 FEW: Final = 0.1  # the share of a room below which its free addresses are about to run out
-ROOMS_PER_S: Final = 50  # a search is reused for a second per so many searched rooms, which bounds its share of the CPU
 
 
 class SupplyInspection(Component):
@@ -42,20 +41,16 @@ class SupplyInspection(Component):
         self._room = room
         self._running_waits = inspect.waits
         self._forecast = inspect.forecast
-        self._open_at: dict[tuple[str, str], float] = {}  # by subnet and pool: when new clients are served again
-        self._reused_until = -math.inf  # until then, ``_open_at`` is not computed again
 
     def waits(self, now: float) -> dict[str, dict[str, float]]:
         """Return the seconds until a new client is served, by subnet and pool. Pools that serve at once are left out.
 
         Infinity means that no wait or timer helps: the pool is full, or other servers have its free addresses.
         """
-        if now >= self._reused_until:
-            self._search(now)
         by_subnet: dict[str, dict[str, float]] = {}
-        for (subnet, pool), at in self._open_at.items():
-            if at > now:
-                by_subnet.setdefault(subnet, {})[pool] = at - now
+        for room, wait_s in self.delays(self._room.ipv4(now) + self._room.ipv6(now), now):
+            for scope in room.scopes:
+                by_subnet.setdefault(self._running_waits.subnet_of(scope), {})[self._room.name_of(scope)] = wait_s
         return by_subnet
 
     def scarce(self, waits: tuple[WaitView, ...], now: float) -> set[str]:
@@ -64,26 +59,21 @@ class SupplyInspection(Component):
         scarce: set[str] = set()
         for room in self._room.ipv4(now) + self._room.ipv6(now) if waiting else []:
             subnets = waiting.intersection(map(self._running_waits.subnet_of, room.scopes))
-            free = self._free_here(room)
-            if subnets and free <= FEW * room.size and all(self._scope_wait_s(x, [], now) for x in room.scopes):
+            has_few = room.free_here <= FEW * room.size
+            if subnets and has_few and all(self._scope_wait_s(x, [], now) for x in room.scopes):
                 scarce |= subnets
         return scarce
 
-    def _search(self, now: float) -> None:
-        """Compute ``_open_at`` for the rooms in which new clients must wait."""
-        rooms = self._room.ipv4(now) + self._room.ipv6(now)
+    def delays(self, rooms: list[Room], now: float) -> list[tuple[Room, float]]:
+        """Return those of ``rooms`` in which a new client must wait, and for how many seconds."""
         if self._context.can_commit:  # otherwise this node makes no offer at all
             # An unused subnet behind a relay agent gets its first block on demand, and a mesh node borrows addresses.
             if self._is_undisturbed(now):
                 rooms = [room for room in rooms if room.free < room.size]
-            rooms = [room for room in rooms if not self._free_here(room) and not self._has_lender(room, now)]
+            rooms = [room for room in rooms if not room.free_here and not self._has_lender(room, now)]
         examples = self._examples({scope for room in rooms for scope in room.scopes}, now) if rooms else {}
-        self._reused_until = now + len(rooms) // ROOMS_PER_S
-        self._open_at = {}
-        for room in rooms:
-            wait_s = min([self._scope_wait_s(scope, examples[scope], now) for scope in room.scopes])
-            for scope in room.scopes:
-                self._open_at[self._running_waits.subnet_of(scope), self._room.name_of(scope)] = now + wait_s
+        delays = [(room, min([self._scope_wait_s(x, examples[x], now) for x in room.scopes])) for room in rooms]
+        return [(room, wait_s) for room, wait_s in delays if wait_s > 0]
 
     def _is_undisturbed(self, now: float) -> bool:
         """Return whether no start, absence, outage or other block size restricts the claims of this node."""
@@ -94,9 +84,6 @@ class SupplyInspection(Component):
         has_loss = now < self._ledger.leases_end_at or components.partners.was_taken_over
         lacks_partner = any(peer.is_unreachable for peer in self._peers.partners.values())
         return has_started and components.standing.state.is_confirmed and not has_loss and not lacks_partner
-
-    def _free_here(self, room: Room) -> int:
-        return sum(map(self._leases.free_in_scope, room.scopes))
 
     def _has_lender(self, room: Room, now: float) -> bool:
         """Return whether a node of the mesh may lend an address. A partner reports its own waits instead."""
@@ -162,7 +149,7 @@ class SupplyInspection(Component):
         if not replicas.has_live(allocator):
             return wait_s if is_withheld else math.inf  # otherwise another server takes the address over
         if allocator != SELF:  # a running peer has no timer, and keeps the address
-            return max(wait_s, self._forecast.timed_s([allocator], index, None, now))
+            return max(wait_s, self._forecast.of_takeover([allocator], index, now).latest_s)
         # The address is this node's. Without a wait, only the block's state can delay it, as during synchronisation.
         if wait_s > 0 or components.authority.state(index, now).is_allocating:
             return wait_s
@@ -174,7 +161,7 @@ class SupplyInspection(Component):
             return 0.0
         replicas = self._replica_sets.at(address)
         due_s = self._components.agreement.due_at(lease, replicas) - now
-        return max(due_s, self._forecast.timed_s([], replicas.index, lease, now)) or math.inf
+        return max(due_s, self._forecast.of_renewals(lease, now).latest_s) or math.inf
 
     def _claim_wait_s(self, index: BlockIndex, wait_s: float, now: float) -> float:
         """Return the seconds until a block can be claimed. ``wait_s``: for how long the running waits withhold it."""
@@ -185,7 +172,7 @@ class SupplyInspection(Component):
         if is_closed or any(node not in self._peers.partners for node in undeclared):
             return math.inf  # the claim needs etcd, or a missing server that no timer will declare down
         if undeclared:
-            wait_s = max(wait_s, self._forecast.timed_s(undeclared, index, None, now))
+            wait_s = max(wait_s, self._forecast.of_takeover(undeclared, index, now).latest_s)
         for partner in components.arbitration.partners_to_ask(index, now):
             wait_s = max(wait_s, components.waits.for_lost_stores(partner, index).ends_at - now)
         if wait_s > 0:

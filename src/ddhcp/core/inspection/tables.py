@@ -95,8 +95,9 @@ class Inspection(Component):
         self._holds = components.own_blocks.holds
         self._authority = components.authority
         self._partners = components.partners
-        self._redundancy = RedundancyInspection(components)
-        self.forecast = ForecastInspection(components, self._redundancy.waits)
+        self.waits = WaitInspection(components)
+        self.forecast = ForecastInspection(components, self.waits)
+        self._redundancy = RedundancyInspection(components, self.waits, self.forecast)
         self._claims = components.claims
         self._policies = components.policies
 
@@ -235,11 +236,6 @@ class Inspection(Component):
         """Return whether a missing peer restricts which address blocks this node can claim."""
         return self._arbitration.is_cautious(now)
 
-    @property
-    def prefers_availability(self) -> bool:
-        """Whether this node is configured to claim any free address block even during a partition."""
-        return self._context.config.prefer_availability
-
     # --- blocks ---------------------------------------------------------------------------------
 
     def block(self, index: BlockIndex, now: float) -> BlockView | None:
@@ -335,11 +331,6 @@ class Inspection(Component):
     def running_with(self, chaddr: bytes) -> list[StoredLease]:
         """Return the running leases of all clients that send this chaddr, also replicas."""
         return [lease.stored() for lease in self._leases.all_leases(b"", chaddr)]
-
-    def hostname_of(self, chaddr: bytes) -> bytes:
-        """Return the host name in a client's latest binding or its replica, or b""."""
-        lease = self._leases.of(b"", chaddr)
-        return lease.hostname if lease is not None else b""
 
     def _is_own(self, address: Address) -> bool:
         index = self._context.pool.index_of(address)
@@ -464,11 +455,6 @@ class Inspection(Component):
     def redundancy(self, now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         return self._redundancy.view(self.name_of, now)
-
-    @property
-    def waits(self) -> WaitInspection:
-        """The queries about withheld addresses."""
-        return self._redundancy.waits
 
     def known_peers(self, now: float) -> list[ReplicaPeerView]:
         """Return the failover state of all ddhcp peers, including those that share no leases with this node."""

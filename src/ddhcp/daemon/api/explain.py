@@ -233,12 +233,12 @@ def _running(lease: StoredLease | None) -> StoredLease | None:
 
 
 def _describe_subnet(node: Node, address: Address, now: float) -> list[str]:
-    subnet = node.subnets.view_at(address, now)
+    subnet = next(iter(node.subnets.views(now, at=address)), None)
     if subnet is None:
         return []
-    network = str(subnet.usage.network)
+    network = subnet.reach.network
     servers = [node_text(node.inspect, each) for each in subnet.servers]
-    name = "" if subnet.name in ("", network) else f" ({subnet.name})"
+    name = "" if subnet.reach.name in ("", network) else f" ({subnet.reach.name})"
     served = f", served by {listed(servers)}" if servers else ""
     return [f"The address is in subnet {network}{name}{served}."]
 

@@ -205,7 +205,8 @@ class ReservationList:
     def name_of(self, mac: bytes) -> str | None:
         """Return the name under which a device was denied or reserved, or else the one that this node has heard."""
         chaddr = mac.ljust(CHADDR_SIZE, b"\0")
-        heard = self._node.inspect.hostname_of(chaddr) or self._node.decisions.name_of(chaddr)
+        lease = self._node.inspect.record_of(chaddr)
+        heard = lease.hostname if lease is not None and lease.hostname else self._node.decisions.name_of(chaddr)
         return labels.name_of(self._manager.shared, mac) or hostname_text(heard)
 
     def device_called(self, name: str) -> bytes | None:

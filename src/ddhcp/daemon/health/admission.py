@@ -44,9 +44,8 @@ class Admission:
 def admission(node: Node, judged: Iterable[Judgement]) -> Admission:
     """Sort this server's subnets by whom they admit. A subnet that only other servers serve counts as open."""
     policy = node.config.policy
-    without_ranges = set(map(str, node.subnets.reservations_only()))
     # The restricted IPv4 subnets, with the classes that they admit. The class KNOWN is the devices with a reservation.
-    only = {str(each.network): set(each.only) for each in policy.subnets if each.only or not each.is_dynamic}
+    only = {str(x.network): x.only if x.is_dynamic else [KNOWN] for x in policy.subnets if x.only or not x.is_dynamic}
     only6 = {str(each.network) for each in policy.subnets6 if each.only}
     served = [each.subnet for each in judged if each.subnet.is_served or each.possible]
     found = Admission()
@@ -55,7 +54,7 @@ def admission(node: Node, judged: Iterable[Judgement]) -> Admission:
         has_class_ranges = len(subnet.scopes) > 1
         if not subnet.is_served or (network not in only and network not in only6):
             found.is_open |= subnet.key is not None  # without a key, a subnet has nothing to lease
-        elif network in without_ranges or (only.get(network) == {KNOWN} and not has_class_ranges):
+        elif set(only.get(network, ())) == {KNOWN} and not has_class_ranges:
             found.by_reservation.append(network)
         else:
             found.by_class.append(network)

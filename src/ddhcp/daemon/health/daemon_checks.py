@@ -12,14 +12,15 @@ from ...console.phrases import MAX_NAMED, counted, listed
 from ...core import Node
 from ...core.pool import Pool
 from ...core.state.blocks import BlockState
-from ...core.views import NodeView, PeerView, RegistryView, ReplicaPeerView, Totals
+from ...core.views import NodeView, PeerView, RedundancyView, RegistryView, ReplicaPeerView, Totals
 from ...primitives.identifiers import NodeIdentity
 from ..links.dhcp6_status import Dhcp6Status
 from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
 from ..rows import UNKNOWN, address_text
-from .findings import FAILING, SHORTAGES, Impact
+from .findings import SHORTAGES, Impact
 from .occurrences import Finding, finding
+from .redundancy import is_off
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
@@ -77,39 +78,24 @@ class DaemonState:
 
 
 def daemon_findings(
-    node: NodeView,
-    address: NodeIdentity,
-    totals: Totals,
-    peers: list[PeerView],
-    daemon: DaemonState,
-    recent: RecentEvents,
-    others: Sequence[str],
-    registry: RegistryView | None,
-    is_peer_off: bool,
-    partners: list[ReplicaPeerView],
-) -> list[Finding]:
-    """Return the findings about the daemon, worst first.
-
-    ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped, declared down
-    or retired, which explains a silent link.
-    """
-    found = [
-        *_links(daemon),
-        *_dhcp6(daemon.dhcp6),
-        *_store(daemon, partners),
-        *_replaced_store(daemon, peers),
-        *_registry(registry),
-        *_waiting(totals),
-        *_peers(node, address, peers, others, daemon, is_peer_off),
-        *_disputes(recent),
-        *_hooks(daemon),
-        *_names(daemon),
-        *_http(daemon),
-    ]
-    return sorted(found, key=lambda each: each.level != FAILING)
+    node: Node, daemon: DaemonState, peers: list[PeerView], view: RedundancyView, recent: RecentEvents, now: float
+) -> Iterable[Finding]:
+    """Yield the findings about the daemon."""
+    yield from _server_link(node, daemon)
+    yield from _links(daemon)
+    yield from _dhcp6(daemon.dhcp6)
+    yield from _store(daemon, [peer for peer in view.peers if peer.is_partner])
+    yield from _replaced_store(daemon, peers)
+    yield from _registry(node.inspect.registry(now))
+    yield from _waiting(node.inspect.totals())
+    yield from _peers(node, daemon, peers, view, now)
+    yield from _disputes(recent)
+    yield from _hooks(daemon)
+    yield from _names(daemon)
+    yield from _http(daemon)
 
 
-def server_link_findings(node: Node, daemon: DaemonState) -> Iterable[Finding]:
+def _server_link(node: Node, daemon: DaemonState) -> Iterable[Finding]:
     """Report a server link that is down, and what this server still serves."""
     if daemon.server_link_up:
         return
@@ -270,25 +256,21 @@ def _waiting(totals: Totals) -> Iterable[Finding]:
 
 
 def _peers(
-    node: NodeView,
-    address: NodeIdentity,
-    peers: list[PeerView],
-    others: Sequence[str],
-    daemon: DaemonState,
-    is_peer_off: bool,
+    node: Node, daemon: DaemonState, peers: list[PeerView], view: RedundancyView, now: float
 ) -> Iterable[Finding]:
+    own = node.view()
     # With long leases a healthy peer announces rarely, so it counts until it is overdue by its own schedule.
-    limit_s = SILENT_AFTER * node.block_timeout_s
+    limit_s = SILENT_AFTER * own.block_timeout_s
     heard = [peer for peer in peers if peer.heard_ago_s <= limit_s or (peer.is_ours and peer.state == "up")]
-    if not heard and others:
+    if not heard and (others := node.inspect.other_swarms(now)):
         yield finding(
             "other-swarm",
             f"The only servers on {daemon.server_interface} belong to another swarm: they have "
-            f"{' and '.join(others[:3])}, this one has {Pool(node.prefix, node.prefix_len, node.block_size)} in "
-            f"blocks of {node.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
+            f"{' and '.join(others[:3])}, this one has {Pool(own.prefix, own.prefix_len, own.block_size)} in "
+            f"blocks of {own.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
             "older servers, the same network (-N).",
         )
-    elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
+    elif not heard and daemon.server_link_up and daemon.uptime_s > limit_s:
         unexplained = (
             f"No other server was seen on {daemon.server_interface} for at least {duration(limit_s)}. If there are "
             "others, check that all firewalls allow UDP ports 1234 and 1235 over IPv6, and that all servers use the "
@@ -296,8 +278,9 @@ def _peers(
             "(swarm.routed-port)."
         )
         explained = "No other server runs, so there is no failover. Start the server that is off, or add one."
+        is_peer_off = any(map(is_off, view.peers)) if view.peers else bool(node.inspect.retired())
         yield finding("no-peers", explained if is_peer_off else unexplained, causes=("nodes-missing",))
-    yield from _equal_node_ids(node, address, heard)
+    yield from _equal_node_ids(own, node.inspect.address, heard)
 
 
 def _equal_node_ids(node: NodeView, address: NodeIdentity, heard: list[PeerView]) -> Iterable[Finding]:

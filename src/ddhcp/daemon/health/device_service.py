@@ -127,7 +127,7 @@ def _about_full_service(node: Node, admitted: Admission, now: float) -> str:
     """Say who gets addresses while nothing is wrong, which only the configuration limits."""
     if admitted.by_class and not admitted.is_open:
         return "Only devices with a reservation or of certain classes get addresses."
-    has_ranges = any(each.size for each in node.subnets.usage(now)) or node.subnets.room.ipv6(now)
+    has_ranges = any(each.size for each in node.subnets.usage(now).values()) or node.subnets.room.ipv6(now)
     if not has_ranges or (admitted.by_reservation and not admitted.is_open):
         return "Devices with a reservation get their addresses."
     limits = {"a reservation": admitted.by_reservation, "a certain class": admitted.by_class}

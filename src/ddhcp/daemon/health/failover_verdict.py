@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
-from ...console.phrases import counted
+from ...console.phrases import MAX_NAMED, counted, listed
 from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import RedundancyView
-from ...settings import Settings
-from .findings import FAILING, WARNING
+from ...settings import Settings, dhcp
+from .findings import FAILING, WAITS, WARNING
+from .occurrences import Finding, finding
 from .redundancy import is_lone_mesh_node
-from .subnet_redundancy import SINGLE, UNPROVEN, UNUSED, Judgement, single_by_accident, unserved
+from .subnet_redundancy import NONE, REDUNDANT, SINGLE, UNPROVEN, UNREADY, UNUSED, Judgement
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -28,10 +30,30 @@ class FailoverVerdict:
 
     def __init__(self, judged: Iterable[Judgement], settings: Settings) -> None:
         self._used = [each for each in judged if each.state != UNUSED]
-        self._unserved = unserved(self._used)
-        self._single = single_by_accident(self._used, settings)
+        self._unserved = [x for x in self._used if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
+        on_purpose = set(map(str, settings[dhcp.SINGLE_SERVER_SUBNETS]))
+        self._single = [x for x in self._used if x.state == SINGLE and x.subnet.network not in on_purpose]
         self._withheld = [each for each in self._used if each.is_withheld]
         self.lacking = len(self._unserved) + len(self._single) + len(self._withheld)
+
+    def counts(self) -> replies.SubnetCounts:
+        """Return the status's "subnet_redundancy" object."""
+        found = Counter(each.state for each in self._used)
+        return {
+            "redundant": found[REDUNDANT],
+            "unproven": found[UNPROVEN],
+            "single": found[SINGLE],
+            "none": found[NONE],
+        }
+
+    def findings(self, *, has_partners: bool) -> Iterator[Finding]:
+        """Report the subnets without a server, and those that a running partner is meant to serve but cannot."""
+        yield from _grouped("subnet-unserved", "No server is known to serve", self._unserved)
+        if has_partners:  # a partner's absence has a finding of its own
+            single = [x for x in self._single if x.is_at_risk]
+            yield from _grouped("subnet-not-redundant", "Only one server serves", single)
+            withheld = [x for x in self._withheld if x.is_at_risk]
+            yield from _grouped("subnet-not-redundant", "No server could stand alone in", withheld)
 
     def as_json(
         self, view: RedundancyView, replicas: int, *, is_ready: bool, is_closed: bool = False
@@ -92,3 +114,17 @@ class FailoverVerdict:
             return f"The subnet has {what}."
         verb = "has" if len(subnets) == 1 else "have"
         return f"{len(subnets):,} of {counted(len(self._used), 'subnet')} {verb} {what}."
+
+
+def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Finding]:
+    """Yield one finding for the subnets of each cause. Its text begins with ``lead``."""
+    by_cause: dict[str, list[str]] = {}
+    for each in judged:
+        by_cause.setdefault(each.text, []).append(each.subnet.network)
+    groups = list(by_cause.items())
+    texts_of_unready = {each.text for each in judged if each.count(UNREADY)}  # a wait may be their cause
+    for text, networks in groups[:MAX_NAMED]:
+        causes = WAITS if text in texts_of_unready else ()
+        yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks, subnets=networks, causes=causes)
+    if more := [network for _, networks in groups[MAX_NAMED:] for network in networks]:
+        yield finding(name, f"{lead} {counted(len(more), 'further subnet')}. See `ddhcpctl subnets`.", subjects=more)

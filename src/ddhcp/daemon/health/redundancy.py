@@ -138,8 +138,7 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
         return "Those addresses are usable again"
     if not view.unconfirmed_s:
         return "At the latest, that server is declared down"  # sooner by another server, or where leases are shorter
-    # This server is unconfirmed, and waits for the peer. The wait of a recovery may outlast that.
-    return "The wait for that server ends" if view.recovering_s > peer.ends_s else "This server serves new clients"
+    return "The wait for that server ends"
 
 
 def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
@@ -258,7 +257,7 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) ->
         return "The leases that this node stores are still renewed, and the mesh takes over by itself.", []
     delay = f" within {at_most(takeover.wait_s)}" if takeover.wait_s else ""
     has_timer = takeover.missing and not is_endless(takeover.timer_s)
-    until = f" for up to {at_most(takeover.timer_s + takeover.wait_s)}" if has_timer else ""
+    until = f" for up to {at_most(takeover.latest_s)}" if has_timer else ""
     return (
         f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and "
         f"will stay off, `{peer_down}` takes them over{delay}."

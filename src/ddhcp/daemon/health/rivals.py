@@ -49,7 +49,7 @@ _CAUSES = {
 }
 
 
-def rival_findings(node: Node, now: float) -> Iterator[Finding]:
+def rival_findings(node: Node, peers: Sequence[PeerView], rivals: Sequence[RivalView], now: float) -> Iterator[Finding]:
     """Yield one finding for each of the first few kinds of rival, and for each foreign server."""
     if others := node.service.prevailing_nodes():
         yield finding(
@@ -57,8 +57,7 @@ def rival_findings(node: Node, now: float) -> Iterator[Finding]:
             f"This server has blocks of {node.config.pool.block_size} addresses, unlike {listed(others)}. It neither "
             "renews nor leases an address in their blocks. Give it their block-bits (-b), and restart it.",
         )
-    rivals = node.service.rivals(now)
-    names = _peer_names(node, now) if rivals else {}
+    names = {address: x.name for x in peers if x.name for address in _addresses(node, x)} if rivals else {}
     by_remedy: dict[str, list[RivalView]] = {}
     for rival in rivals:
         by_remedy.setdefault(_remedy(rival), []).append(rival)
@@ -94,16 +93,8 @@ def _foreign(found: ForeignServerView, accept: Remedy) -> Finding:
     )
 
 
-def _peer_names(node: Node, now: float) -> dict[str, str]:
-    """Return the names of the known peers, by the addresses under which such a peer would show up as a rival."""
-    names = {}
-    for peer in node.inspect.peers(now):
-        if peer.name:
-            names.update(dict.fromkeys(_addresses(node, peer), peer.name))
-    return names
-
-
 def _addresses(node: Node, peer: PeerView) -> set[str]:
+    """Return the addresses under which a known peer would show up as a rival."""
     return {str(address_text(peer.address)), node.inspect.client_address(peer.address)} - {""}
 
 

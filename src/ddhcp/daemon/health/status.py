@@ -18,7 +18,7 @@ from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
 from .admission import admission
 from .config_status import config_findings, config_status, rotation_findings
-from .daemon_checks import daemon_findings, server_link_findings
+from .daemon_checks import daemon_findings
 from .device_service import device_service
 from .entries import entries
 from .failover_verdict import FailoverVerdict
@@ -28,7 +28,7 @@ from .local_settings import Tokens, describe, setting_findings
 from .muted import known_while_muted
 from .occurrences import Finding, finding, worst_level
 from .own_address import own_address_findings
-from .redundancy import is_off, redundancy_findings, redundancy_status
+from .redundancy import redundancy_findings, redundancy_status
 from .rivals import blame_rivals, rival_findings, rivals_on_client_links
 from .sources import AlertSender, Daemon
 from .stop_safety import stop_safety
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from .check import Check
 
 BINDINGS_PER_S = 4000  # a status is shared for a second per so many stored bindings, since DHCP waits while it is made
+SUBNETS_PER_S = 100  # likewise
 MAX_SHARED_S = 5
 
 
@@ -103,7 +104,8 @@ class Health:
         if not shared or self._shared is None or now >= self._shared_until:
             status, _ = self._shared = self._collect(now)
             bindings = sum(family["leases"]["remembered"] for family in (status, status["ipv6"]) if family)
-            self._shared_until = now + min(MAX_SHARED_S, bindings // BINDINGS_PER_S)
+            subnets = status["addresses"]["subnets"] + len(self._node.config.policy.subnets6)
+            self._shared_until = now + min(MAX_SHARED_S, bindings // BINDINGS_PER_S + subnets // SUBNETS_PER_S)
         return self._shared
 
     def _collect(self, now: float) -> tuple[replies.Status, list[Finding]]:
@@ -116,23 +118,20 @@ class Health:
         totals = inspect.totals()
         peers = inspect.peers(now)
         registry = inspect.registry(now)
-        others = inspect.other_swarms(now)
         redundancy = inspect.redundancy(now)
         has_partners = node.subnets.reach.has_partners
-        is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
-        partners = [peer for peer in redundancy.peers if peer.is_partner]
-        found = list(server_link_findings(node, daemon))
-        found += daemon_findings(
-            view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off, partners
-        )
-        usage = node.subnets.usage(now)
+        rivals = node.service.rivals(now)
+        found = list(daemon_findings(node, daemon, peers, redundancy, self._recent, now))
+        usage = node.subnets.usage(now).values()
         found += rotation_findings(self._cluster.rotation)
         found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
         found += [*disagreements(node, now), *setting_findings(node, self._cluster.evidence, now)]
-        found += [*rival_findings(node, now), *own_address_findings(node, daemon.addresses)]
-        found += self.subnets.findings(self._host.shared_config.effective.settings, now)
-        found += sole_routers(node, self._cluster.evidence, self._host.shared_config.effective.settings, now)
+        found += [*rival_findings(node, peers, rivals, now), *own_address_findings(node, daemon.addresses)]
         judged = self.subnets.judgements(now).values()
+        failover = FailoverVerdict(judged, self._host.shared_config.effective.settings)
+        if not totals.is_learning:  # until then, this server may not know its peers
+            found += failover.findings(has_partners=has_partners)
+        found += sole_routers(node, self._cluster.evidence, self._host.shared_config.effective.settings, now)
         admitted = admission(node, judged)
         found += admitted.findings()
         found += service_findings(node, redundancy, now)
@@ -147,7 +146,6 @@ class Health:
             found += [*ipv6_findings, *ignored_clients(node, self._recent, now)]
         if self.alerts is not None:
             found += self.alerts.findings()
-        rivals = node.service.rivals(now)
         found = blame_rivals(node, found, peers, rivals)
         # Partners also hear each other on a client link, but the nodes of a mesh only on the server link.
         is_cut_off = daemon.is_unplugged if has_partners else not daemon.server_link_up
@@ -156,7 +154,6 @@ class Health:
         found.sort(key=lambda each: each.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
-        failover = FailoverVerdict(judged, self._host.shared_config.effective.settings)
         level = worst_level(found)
         is_ready = not (level == FAILING or totals.is_learning or totals.is_stopping)
         status: replies.Status = {
@@ -210,7 +207,7 @@ class Health:
             "peers": _peer_counts(peers),
             "mesh": mesh.as_json(),
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
-            "subnet_redundancy": self.subnets.counts(now),
+            "subnet_redundancy": failover.counts(),
             "stop": stop_safety(node, redundancy, judged, self._cluster.evidence),
             "subnets_lacking_redundancy": failover.lacking,
             "registry": None
@@ -230,7 +227,7 @@ class Health:
             "spare_leases": view.spare_leases,
             "replicas": node.config.replicas,
             "claiming": {
-                "prefers": "availability" if inspect.prefers_availability else "safety",
+                "prefers": "availability" if node.config.prefer_availability else "safety",
                 "only_own_share": inspect.is_cautious(now),
                 "orphans": totals.orphans,
                 "held": totals.held,

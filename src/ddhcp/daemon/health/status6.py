@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from ...console.phrases import MAX_NAMED, listed
 from ...core import Node
 from ...core.inspection.prefix_pools import prefix_pool_faults
-from ...core.ipv6.prefix import BITS
 from ...core.views import RedundancyView, SlotTotals
 from ..logs.recent import RecentEvents
 from .occurrences import Finding, finding
@@ -27,12 +26,10 @@ def ipv6_status(
     node: Node, totals: SlotTotals, routes: int, redundancy: RedundancyView, now: float
 ) -> tuple[replies.Status6, list[Finding]]:
     """Return the status's "ipv6" object, and the findings about DHCPv6."""
-    by_subnet = node.subnets.ipv6.usage(now)
-    usage = [pool for pools in by_subnet for pool in pools]
     status: replies.Status6 = {
         "subnets": sum(not each.is_retired for each in node.config.policy.subnets6),
-        "addresses": usage_fields([pool for pool in usage if pool.length == BITS]),
-        "prefixes": usage_fields([pool for pool in usage if pool.length != BITS]),
+        "addresses": usage_fields(node.subnets.ipv6.usage(now, of_prefixes=False)),
+        "prefixes": usage_fields(node.subnets.ipv6.usage(now, of_prefixes=True)),
         "leases": {
             "leased": totals.leased,
             "offered": totals.offered,
@@ -80,7 +77,7 @@ def _unserved_interfaces(node: Node, ignored_on: list[str], now: float) -> Itera
     """
     views = node.subnets.ipv6.views(now)
     idle = [str(view.subnet.network) for view in views if not view.servers]
-    links = [link for link in ignored_on if not any(link in view.interfaces for view in views)]
+    links = [link for link in ignored_on if not any(link in view.reach.links for view in views)]
     if idle and links:
         yield finding(
             "interface-unserved",

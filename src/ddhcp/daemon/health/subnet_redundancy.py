@@ -15,8 +15,7 @@ server, ``NO_PEER`` stands for this server.
 from __future__ import annotations
 
 import math
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -24,13 +23,10 @@ from ...console.phrases import MAX_NAMED, counted, listed
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
 from ...primitives.identifiers import NO_PEER, NodeIdentity
-from ...settings import Settings, dhcp
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated
 from ..cluster.reports import NEVER, Answer, SubnetReport
-from .findings import WAITS
 from .muted import MUTED
-from .occurrences import Finding, finding
 from .subnets import node_name
 
 if TYPE_CHECKING:
@@ -39,7 +35,6 @@ if TYPE_CHECKING:
 EVIDENCE_LASTS_S: Final = 86400.0
 _LONG_AGO: Final = -math.inf
 TOLERANCE_S: Final = 1.0  # when the times in different servers' reports are compared
-SUBNETS_PER_S: Final = 500  # judgements are cached for one second per this many subnets, to limit their CPU time
 
 # The states of a subnet.
 REDUNDANT, UNPROVEN, SINGLE, NONE, UNUSED = STATES = ("redundant", "unproven", "single", "none", "unused")
@@ -373,23 +368,10 @@ class SubnetRedundancy:
         self._node = node
         self._evidence = cluster.evidence
         self._is_silent = cluster.is_silent
-        # The cached judgements, what they were made from, and when they expire.
-        self._cached: dict[str, Judgement] = {}
-        self._cached_plan: object = None
-        self._cached_reports: object = None
-        self._cached_until = _LONG_AGO
 
     def judgements(self, now: float) -> dict[str, Judgement]:
-        """Return the judgement of each subnet by the regular reports, by network. The result may be cached."""
-        reach = self._node.subnets.reach
-        have_subnets_changed = self._cached_plan is not reach.plan
-        has_new_reports = self._cached_reports is not self._evidence.reports
-        if have_subnets_changed or has_new_reports or now >= self._cached_until:
-            self._cached = self.judge(self._evidence.current(now), now)
-            self._cached_plan = reach.plan
-            self._cached_reports = self._evidence.reports
-            self._cached_until = now + len(self._cached) // SUBNETS_PER_S
-        return self._cached
+        """Return the judgement of each subnet by the regular reports, by network."""
+        return self.judge(self._evidence.current(now), now)
 
     def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
         """Judge each subnet by ``reports``, which the servers gave at about the same time."""
@@ -469,50 +451,3 @@ class SubnetRedundancy:
         """
         seen = _seen_in(network, self._evidence.checked, now)
         return _judge_by_answers(name, seen[peer].identifiers if peer in seen else [], seen.values())
-
-    def counts(self, now: float) -> replies.SubnetCounts:
-        """Return the status's "subnet_redundancy" object."""
-        found = Counter(each.state for each in self.judgements(now).values())
-        return {
-            "redundant": found[REDUNDANT],
-            "unproven": found[UNPROVEN],
-            "single": found[SINGLE],
-            "none": found[NONE],
-        }
-
-    def findings(self, settings: Settings, now: float) -> Iterator[Finding]:
-        """Report the subnets without a server, and those that a running partner is meant to serve but cannot."""
-        if self._node.inspect.totals().is_learning:  # this server may not know its peers yet
-            return
-        judged = self.judgements(now).values()
-        yield from _grouped("subnet-unserved", "No server is known to serve", unserved(judged))
-        if self._node.subnets.reach.has_partners:  # a partner's absence has a finding of its own
-            single = [x for x in single_by_accident(judged, settings) if x.is_at_risk]
-            yield from _grouped("subnet-not-redundant", "Only one server serves", single)
-            withheld = [x for x in judged if x.is_withheld and x.is_at_risk]
-            yield from _grouped("subnet-not-redundant", "No server could stand alone in", withheld)
-
-
-def unserved(judged: Iterable[Judgement]) -> list[Judgement]:
-    """Return the subnets that are meant to have a server, and have none."""
-    return [x for x in judged if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
-
-
-def single_by_accident(judged: Iterable[Judgement], settings: Settings) -> list[Judgement]:
-    """Return the subnets with one server that `single-server-subnets` does not list."""
-    on_purpose = set(map(str, settings[dhcp.SINGLE_SERVER_SUBNETS]))
-    return [x for x in judged if x.state == SINGLE and x.subnet.network not in on_purpose]
-
-
-def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Finding]:
-    """Yield one finding for the subnets of each cause. Its text begins with ``lead``."""
-    by_cause: dict[str, list[str]] = {}
-    for each in judged:
-        by_cause.setdefault(each.text, []).append(each.subnet.network)
-    groups = list(by_cause.items())
-    texts_of_unready = {each.text for each in judged if each.count(UNREADY)}  # a wait may be their cause
-    for text, networks in groups[:MAX_NAMED]:
-        causes = WAITS if text in texts_of_unready else ()
-        yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks, subnets=networks, causes=causes)
-    if more := [network for _, networks in groups[MAX_NAMED:] for network in networks]:
-        yield finding(name, f"{lead} {counted(len(more), 'further subnet')}. See `ddhcpctl subnets`.", subjects=more)

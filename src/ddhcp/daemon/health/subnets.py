@@ -41,21 +41,21 @@ def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], 
     """Return one API row per subnet, with its ranges, utilisation, options and servers."""
     return [
         {
-            "name": view.name,
-            "network": str(view.usage.network),
+            "name": view.reach.name,
+            "network": view.reach.network,
             "ranges": [f"{dotted(first)}-{dotted(last)}" for first, last in view.ranges],
             "size": view.usage.size,
             "used": view.usage.used,
             "free": view.usage.free,
-            "free_here": view.free_here,
+            "free_here": view.usage.free_here,
             "reservations": view.reservations,
             "lease_time_s": view.lease_time_s,
             "routers": list(map(dotted, view.routers)),
             "dns_servers": list(map(dotted, view.dns_servers)),
-            "interfaces": view.interfaces,
+            "interfaces": list(view.reach.links),
             "relays": [str(relay).removesuffix("/32") for relay in view.relays],
             "servers": [node_name(node, address) for address in view.servers],
-            "redundancy": redundancy[str(view.usage.network)],
+            "redundancy": redundancy[view.reach.network],
         }
         for view in node.subnets.views(now)
     ]
@@ -76,14 +76,10 @@ def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
     return list(dict.fromkeys(node.subnets.room.name_of(scope) for room in rooms for scope in room.scopes))
 
 
-def wait_subnets(node: Node, rooms: Sequence[Room]) -> set[str]:
-    """Name the subnets of some links as the waits list them."""
-    return {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
-
-
 def shortage_remedy(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
     """Say what would free addresses in these full or nearly full pools."""
-    if text := taken_wait_text(redundancy, wait_subnets(node, rooms)):
+    subnets = {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
+    if text := taken_wait_text(redundancy, subnets):
         return text
     if missing := takeover_needs(redundancy):
         return (

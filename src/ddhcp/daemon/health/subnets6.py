@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from ...core import Node
-from ...core.inspection.subnets6 import PoolUsage
-from ...core.ipv6.prefix import address_text
-from ...dhcp6.constants import OPT_DNS_SERVERS
+from ...core.inspection.room import Room
 from .subnets import node_name
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
-
-_ADDRESS_SIZE = 16
 
 
 def subnet6_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet6]:
@@ -24,15 +20,15 @@ def subnet6_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy],
             "name": view.subnet.name,
             "network": str(view.subnet.network),
             "ranges": list(map(str, view.subnet.ranges)),
-            **usage_fields([view.addresses]),
+            **usage_fields(view.addresses),
             "prefix_pools": [
-                {"prefix": str(pool.network), "length": pool.length, **usage_fields([pool])}
-                for pool in view.prefix_pools
+                {"prefix": str(pool.prefix), "length": pool.length, **usage_fields(room)}
+                for pool, room in sorted(view.prefix_pools, key=lambda each: each[0].prefix.first)
             ],
             "reservations": view.reservations,
             "lease_time_s": view.lease_time_s,
-            "dns_servers": _addresses(view.options.get(OPT_DNS_SERVERS, b"")),
-            "interfaces": view.interfaces,
+            "dns_servers": node.subnets.reach.told(view.reach).dns_servers,
+            "interfaces": list(view.reach.links),
             "relays": list(map(str, view.subnet.relays)),
             "servers": [node_name(node, address) for address in view.servers],
             "redundancy": redundancy[str(view.subnet.network)],
@@ -41,27 +37,19 @@ def subnet6_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy],
     ]
 
 
-def _addresses(value: bytes) -> list[str]:
-    return [address_text(int.from_bytes(value[at : at + _ADDRESS_SIZE])) for at in range(0, len(value), _ADDRESS_SIZE)]
-
-
 def option_rows(node: Node, now: float) -> list[replies.NetworkOptions6]:
     """Return the DHCPv6 options of each subnet, before classes and reservations apply."""
+    options = node.subnets.reach.options6
     return [
         {
             "network": str(view.subnet.network),
             "lease_time_s": view.lease_time_s,
-            "options": [{"code": code, "value": value.hex()} for code, value in sorted(view.options.items())],
+            "options": [{"code": code, "value": value.hex()} for code, value in sorted(options(view.reach).items())],
         }
         for view in node.subnets.ipv6.views(now)
     ]
 
 
-def usage_fields(pools: Sequence[PoolUsage]) -> replies.Usage:
-    """Add up the size and use of pools."""
-    return {
-        "size": sum(pool.size for pool in pools),
-        "used": sum(pool.used for pool in pools),
-        "free": sum(pool.free for pool in pools),
-        "free_here": sum(pool.free_here for pool in pools),
-    }
+def usage_fields(room: Room) -> replies.Usage:
+    """Return the size and use of pools in the API's format."""
+    return {"size": room.size, "used": room.used, "free": room.free, "free_here": room.free_here}

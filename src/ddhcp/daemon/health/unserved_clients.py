@@ -19,7 +19,7 @@ from .findings import LOST_CONTACT, SHORTAGES, Impact
 from .occurrences import Finding, finding
 from .redundancy import label, partners_waits
 from .remedies import Remedy
-from .subnets import networks_of, room_of, shortage_remedy, wait_subnets
+from .subnets import networks_of, room_of, shortage_remedy
 from .waits import WHEN_TO_END, time_left
 
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -93,8 +93,7 @@ def _unanswered(node: Node, found: Unserved, redundancy: RedundancyView, now: fl
         cause = f"no address is free in {listed(subnets)}. {shortage_remedy(node, full, redundancy)}"
         is_failing = False  # the finding "pool-full" sets the level, by whether all subnets are full
     else:
-        waits = node.subnets.supply.waits(now)
-        left_s = min((x for subnet in wait_subnets(node, rooms) for x in waits.get(subnet, {}).values()), default=0.0)
+        left_s = min((wait_s for _, wait_s in node.subnets.supply.delays(rooms, now)), default=0.0)
         cause, remedies = _why_free_ones_are_unusable(sum(x.free for x in rooms), left_s, redundancy)
     return finding(
         "clients-unanswered",
