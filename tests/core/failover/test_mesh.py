@@ -268,7 +268,7 @@ def test_a_node_whose_block_size_is_changed_says_that_its_devices_lose_their_add
     assert len(status["attention"]) == 1
     assert len(mesh.held()) < 36
     if size == 32:  # both blocks overlap those of the other nodes
-        assert status["devices"]["text"].startswith("Some devices may get no address. New ones get none.")
+        assert status["devices"]["text"].startswith("Some devices may get no address. New ones get no address.")
 
     mesh.nodes[2] = Node(SMALL, random.Random(1))
     mesh.restart(2)

@@ -64,7 +64,7 @@ def test_a_server_with_a_full_disk_says_that_it_renews_once_its_partner_is_dead(
         assert "no addresses from this server" in attic.ask("status")["devices"]["text"]
     lived_in.kill(1)
     lived_in.run_for(30)
-    assert attic.ask("status")["devices"]["text"] == "Some known devices may get no renewal. New ones get none."
+    assert attic.ask("status")["devices"]["text"] == "Some known devices may get no renewal. New ones get no address."
     before = lived_in.residents.addresses
     for device in lived_in.residents.awake:
         assert lived_in.residents.boot(device) == before[device.name]

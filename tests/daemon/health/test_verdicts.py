@@ -185,7 +185,7 @@ def assert_surfaces_agree(server, messages):
     printed = " ".join(server.ctl("status").split())
     status = server.ask("status")
     devices = status["devices"]
-    verdict = devices["text"].partition(" get one ")[0]
+    verdict = devices["text"].partition(" get an address ")[0]
     assert verdict in printed
     assert on_a_terminal(status).startswith(verdict)
     assert json.loads(server.http("/api/v1/status"))["devices"]["text"].startswith(verdict)  # the dashboard's
@@ -248,7 +248,7 @@ def test_a_restored_pair_names_its_wait_and_is_not_redundant(site):
     assert_verdicts_hold(site)
     restored, joined = site.statuses()
     for status in (restored, joined):
-        assert status["devices"]["text"].startswith("Known devices keep their addresses. New ones get one from ")
+        assert status["devices"]["text"].startswith("Known devices keep their addresses. New ones get an address from ")
         assert not status["subnet_redundancy"]["redundant"]
     assert len(restored["problems"]) > len(restored["attention"]) == 1
     brief = on_a_terminal(restored)
@@ -298,7 +298,7 @@ def test_each_subnet_has_the_time_of_its_own_wait(site):
     site.fill(GUESTS)
     status = survivor.ask("status")
     assert 0 == wait_in(status, ANNEX) < wait_in(status, GUESTS) < 3600 < wait_in(status, HOME)
-    assert status["devices"]["text"].count("one from") == 2
+    assert status["devices"]["text"].count("an address from") == 2
     site.keep_leases_until(site.lan.now + wait_in(status, GUESTS) - 20)
     assert not site.is_offered(GUESTS)
     site.wait(5)
@@ -341,12 +341,13 @@ def test_a_survivor_without_addresses_names_the_time_of_the_takeover(past, timer
         pass
     (wait,) = Host(lan, 0).status()["devices"]["waits"]
     ends_at = lan.now + wait["wait_s"]
-    while lan.now < ends_at - 30:
-        lan.renew(list(lan.held))
-        lan.run_until(min(lan.now + 50, ends_at - 30))
-    assert not lan.arrive(1)
-    lan.run_until(max(lan.now, ends_at + 10))
-    assert lan.arrive(1)
+    # The bound is the timer plus the wait after `peer-down`: a lease time if the partner may have served alone.
+    early_s = 30 + (900 - lan.nodes[0].config.lead_time_s if past == "crash during a stop" else 0)
+    for instant, is_served in ((ends_at - early_s, False), (ends_at + 10, True)):
+        while lan.now < instant:
+            lan.renew(list(lan.held))
+            lan.run_until(max(lan.now, min(lan.now + 50, instant)))
+        assert bool(lan.arrive(1)) == is_served
 
 
 def test_a_subnet_with_one_server_on_purpose_is_no_warning(site):

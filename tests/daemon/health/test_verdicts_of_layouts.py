@@ -147,7 +147,7 @@ def test_a_site_without_etcd_serves_new_devices_until_its_blocks_are_full():
     site.run_for(60)
     assert verdict(site)["new"] == "all"
     assert 0 < len(site.arrive(50)) < 50
-    assert verdict(site)["text"] == "Known devices keep their addresses. New ones get none."
+    assert verdict(site)["text"] == "Known devices keep their addresses. New ones get no address."
     site.partition(False)
     site.run_for(30)
     assert verdict(site)["new"] == "all"
@@ -200,6 +200,22 @@ def test_a_renumbered_server_lists_only_the_new_network():
     assert [each["network"] for each in server.ask("subnets")["subnets"]] == ["10.0.7.0/24"]
     status = server.status()
     assert (status["addresses"]["subnets"], status["subnet_redundancy"]["none"]) == (1, 0)
+
+
+def test_halfway_through_a_renumbering_only_a_connected_partner_gives_hope():
+    lan = VirtualLan()
+    server = Host(lan, 0)
+    state = replace(server.daemon_state(), client_interfaces=(), clients_without_policy=("client0",))
+    server.daemon_state = lambda: state
+    lan.reconfigure(policy=Policy(subnets=(Subnet(Network(0x0A000700, 24)),)))
+    for number in (0, 1):
+        lan.feed(number, e.ClientLinkDown("client0"))
+    lan.run_for(30)
+    devices = server.status()["devices"]
+    assert (devices["known"], devices["new"], devices["level"]) == ("none", "none", "failing")
+    lan.feed(1, e.ClientLinkUp(replace(lan.client_link(1), address=0x0A000703)))
+    lan.run_for(30)
+    assert "a partner still runs" in server.status()["devices"]["text"]
 
 
 def test_a_mesh_node_that_resumes_alone_promises_nothing():

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from ...console.durations import at_most, is_endless
@@ -19,7 +19,7 @@ from .admission import Admission
 from .findings import FAILING, WARNING, Impact
 from .occurrences import Finding
 from .redundancy import labels
-from .subnet_redundancy import PROVEN, UNPROVEN, UNREADY, Judgement
+from .subnet_redundancy import NOT_SERVING, PROVEN, UNPROVEN, UNREADY, Judgement
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -37,7 +37,7 @@ def device_service(
     node: Node,
     found: Sequence[Finding],
     view: RedundancyView,
-    judged: Iterable[Judgement],
+    judged: Collection[Judgement],
     admitted: Admission,
     rivals: list[str],
     now: float,
@@ -49,6 +49,9 @@ def device_service(
     """
     running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
     serves_nobody = any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found)
+    states = {server.state for each in judged if each.subnet.is_configured for server in each.servers}
+    if serves_nobody and running and states == {NOT_SERVING}:  # as halfway through a renumbering
+        return _answer(NONE, NONE, FAILING, "No device gets an address, as no server is connected to a subnet.", {})
     if serves_nobody:
         return _without_this_server(node, running)
     if admitted.is_closed:
@@ -77,12 +80,12 @@ def device_service(
         sentences.append(about_new)
         if new == UNKNOWN and has_unanswered:  # so the server on which they depend does not serve them either
             new = SOME
-            sentences.append("Some have got none.")
+            sentences.append("Some have got no address.")
     elif has_gaps:
         new = SOME
     elif has_unanswered:
         new = SOME  # the servers expect to have addresses, but clients have really gone without a reply
-        sentences.append("Some new ones have got none.")
+        sentences.append("Some new ones have got no address.")
     elif known != ALL:
         new = ALL
         sentences.append("New ones get addresses.")
@@ -175,7 +178,7 @@ def _waits_by_server(judgement: Judgement, own_waits: dict[str, float], now: flo
 
 
 def _about_waits(waits: Mapping[str, float], *, is_everywhere: bool) -> str:
-    """Return a sentence such as "New ones get one within 30s in 10.0.1.0/24; none in 10.0.2.0/24"."""
+    """Return a sentence such as "New ones get an address within 30s in 10.0.1.0/24; no address in 10.0.2.0/24"."""
     by_time: dict[str, list[str]] = {}
     for pool in sorted(waits, key=waits.__getitem__):
         by_time.setdefault(_what_and_when(waits[pool]), []).append(pool)
@@ -188,9 +191,9 @@ def _about_waits(waits: Mapping[str, float], *, is_everywhere: bool) -> str:
 
 def _what_and_when(wait_s: float) -> str:
     if is_endless(wait_s):
-        return "none"
+        return "no address"
     if wait_s <= COUNTDOWN_S:
-        return f"one within {at_most(wait_s)}"
+        return f"an address within {at_most(wait_s)}"
     end = time.localtime(60 * math.ceil((time.time() + wait_s) / 60))  # rounded up to a minute
     is_today = end[:3] == time.localtime()[:3]  # year, month and day
-    return f"one from {time.strftime('%H:%M %Z' if is_today else '%Y-%m-%d %H:%M %Z', end)} at the latest"
+    return f"an address from {time.strftime('%H:%M %Z' if is_today else '%Y-%m-%d %H:%M %Z', end)} at the latest"

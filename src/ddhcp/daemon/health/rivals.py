@@ -49,7 +49,7 @@ _CAUSES = {
 }
 
 
-def rival_findings(node: Node, peers: Sequence[PeerView], rivals: Sequence[RivalView], now: float) -> Iterator[Finding]:
+def rival_findings(node: Node, now: float) -> Iterator[Finding]:
     """Yield one finding for each of the first few kinds of rival, and for each foreign server."""
     if others := node.service.prevailing_nodes():
         yield finding(
@@ -57,7 +57,9 @@ def rival_findings(node: Node, peers: Sequence[PeerView], rivals: Sequence[Rival
             f"This server has blocks of {node.config.pool.block_size} addresses, unlike {listed(others)}. It neither "
             "renews nor leases an address in their blocks. Give it their block-bits (-b), and restart it.",
         )
-    names = {address: x.name for x in peers if x.name for address in _addresses(node, x)} if rivals else {}
+    rivals = node.service.rivals(now)
+    named = [peer for peer in node.inspect.peers(now) if peer.name] if rivals else []
+    names = {address: peer.name for peer in named for address in _addresses(node, peer)}
     by_remedy: dict[str, list[RivalView]] = {}
     for rival in rivals:
         by_remedy.setdefault(_remedy(rival), []).append(rival)

@@ -126,7 +126,7 @@ class Health:
         found += rotation_findings(self._cluster.rotation)
         found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
         found += [*disagreements(node, now), *setting_findings(node, self._cluster.evidence, now)]
-        found += [*rival_findings(node, peers, rivals, now), *own_address_findings(node, daemon.addresses)]
+        found += [*rival_findings(node, now), *own_address_findings(node, daemon.addresses)]
         judged = self.subnets.judgements(now).values()
         failover = FailoverVerdict(judged, self._host.shared_config.effective.settings)
         if not totals.is_learning:  # until then, this server may not know its peers
