@@ -62,6 +62,13 @@ def test_leases_without_their_subnet_are_reported(files: None, capsys: pytest.Ca
     assert "the configuration has no IPv6 subnet" in notes
 
 
+@pytest.mark.parametrize(("last", "added"), [("::5", ["::1-::5"]), ("2001:db8:1::5", [])])
+def test_a_range_that_starts_at_the_zero_suffix(files: None, last: str, added: list[str]) -> None:
+    Path("dnsmasq.conf").write_text(f"{CONFIGURATION}dhcp-range=::,{last}\n")
+    assert command.main(["dnsmasq.conf", "--address", "2001:db8:1::9%eth0/64", "--store", "db"]) == 0
+    assert tomllib.loads(Path("ddhcp.toml").read_text())["subnet"][1]["ranges"] == [*added, "::100-::1ff"]
+
+
 ADDRESSES = st.sampled_from(
     ["::", "::5", "fe80::", "ff02::", "2001:db8::", "2001:db8:1::", "2001:db8:1::5", "2001:db8:1:8::"]
 )

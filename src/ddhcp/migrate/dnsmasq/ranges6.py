@@ -86,9 +86,9 @@ def parse_range(location: Location, text: str, sets: list[str], requires: list[s
     if rest and rest[0].isascii() and rest[0].isdecimal() and int(rest[0]) <= ADDRESS_BITS:
         parsed.length = int(rest.pop(0))
     _read_lease_time(parsed, rest)
+    if parsed.first.is_unspecified and not parsed.constructor:
+        parsed.constructor = "*"  # dnsmasq's spelling of "any interface"
     has_prefix = int(parsed.last or parsed.first) >> LINK_BITS != 0
     if parsed.length < LINK_BITS or (parsed.constructor and has_prefix):
         raise ValueError("dnsmasq needs a prefix length of at least 64, and with constructor: an empty prefix")
-    if parsed.first.is_unspecified and not parsed.constructor:
-        parsed.constructor = "*"  # dnsmasq's spelling of "any interface"
     return parsed

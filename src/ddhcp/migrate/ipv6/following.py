@@ -103,7 +103,10 @@ class Following:
 
     def _range(self, text: str) -> str:
         first, slash, length = text.partition("/")
-        return "-".join(map(self._suffix, first.split("-"))) + slash + length
+        ends = list(map(self._suffix, first.split("-")))
+        if ends[0] == "::" and not slash:  # the routers' anycast address, which is no valid suffix
+            ends[0] = "::1"
+        return "-".join(ends) + slash + length
 
     def _suffix(self, text: str) -> str:
         """If the text is an address in one of today's prefixes, return only its suffix. Otherwise return the text."""
