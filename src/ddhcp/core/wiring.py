@@ -207,7 +207,7 @@ class Components(State):
         self.restorer = Restorer(self, own_blocks, order, publisher)
 
         # failover: takeover and address balancing
-        claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels)
+        claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels, lease_times)
         takeover = AddressTakeover(self, partners, waits, publisher)
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
         halves = self._halves = PrefixHalves(self, partners, waits, arbitration, unclaimed, publisher)

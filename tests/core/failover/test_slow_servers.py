@@ -10,6 +10,7 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.clients.admission.load_balancing import LAST_AFTER_LOSS
+from ddhcp.core.state.lease import SELF
 from ddhcp.daemon.runtime.starvation import Starvation
 from support.ailing_swarm import AilingLan, AilingMesh
 from support.virtual_lan import FIRST_SERVER
@@ -79,6 +80,53 @@ def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick, loss,
     assert longest_wait_s(lan.come(30, then_s=3)) < 3, "before any retransmission"
 
 
+class BreakingLan(AilingLan):
+    """A pair whose server link breaks just as one server has been invited to the other's new block."""
+
+    def __init__(self, owner, **settings):
+        super().__init__(2, pool=Pool(0x0A000080, 25, 32), **settings)
+        sets = self.nodes[1 - owner].inspect._replica_sets
+        self.cut = lambda _sender, _receiver: not all(replicas.has_active(SELF) for replicas in sets.all())
+        for _ in range(100):
+            self.come(1, at=owner, then_s=0)
+            if self.cut(0, 1):
+                return
+        pytest.fail("the server has claimed no further block")
+
+
+@pytest.mark.parametrize("owner", [0, 1])
+def test_a_new_block_stays_open_if_only_the_claims_of_the_joining_partner_arrive(owner):
+    lan = BreakingLan(owner)
+    carry = lan._carry
+    lan._carry = lambda *packet, is_multicast: is_multicast and carry(*packet, is_multicast=True)
+    lan.cut = lambda sender, _receiver: sender == owner
+    lan.run_for(120)
+    assert longest_wait_s(lan.come(25, at=owner, then_s=3)) < 3, "before any retransmission"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("peer_down_after_s", [30, 9999])
+def test_a_joining_partner_keeps_the_devices_of_a_new_block_whose_owner_dies(peer_down_after_s):
+    lan = BreakingLan(0, lease_time_s=600, peer_down_after_s=peer_down_after_s)
+    lan.come(20, at=0, then_s=3)
+    lan.stopped.add(0)
+    for device in lan.devices.values():
+        device.servers = [1]
+    lan.run_for(2000)
+    assert all(device.lease for device in lan.devices.values())
+    assert lan.losses() == 0
+
+
+def test_a_device_starts_over_at_the_partner_if_its_server_dies_after_the_offer():
+    lan = AilingLan(2)
+    (device,) = lan.come(1, gap_s=0, then_s=0)
+    while not device.offer and lan.now < device.came_at + 1:
+        lan.run_for(lan.delay_s / 2)
+    lan.stopped.add(device.offer.server_identifier - FIRST_SERVER)
+    lan.run_for(40)
+    assert 25 < device.waited_s < 33, "three REQUESTs, as for a lossy server at its worst"
+
+
 def test_a_server_that_missed_a_discover_offers_last_until_it_has_heard_many():
     lan = AilingLan(2)
     miss_a_discover(lan, 0)
@@ -136,6 +184,26 @@ def test_the_quicker_of_two_slow_partners_serves_the_newcomers(slower):
     lan.machines[slower].sync_s, lan.machines[1 - slower].sync_s = 12, 3
     lan.come(4, then_s=40)
     assert longest_wait_s(lan.come(10, gap_s=5, then_s=10)) < 8, "two commits of the quicker server"
+
+
+@pytest.mark.parametrize("slower", [0, 1])
+def test_a_server_does_not_give_way_to_a_slower_partner_that_notices_later(slower):
+    lan = AilingLan(2, pool=Pool(0x0A000080, 25, 32))
+    lan.machines[slower].sync_s, lan.machines[1 - slower].sync_s = 7, 3
+    lan.come(4, at=1 - slower, then_s=4)
+    assert longest_wait_s(lan.come(8, then_s=15)) < 8, "two commits of the quicker server"
+
+
+@pytest.mark.parametrize("kind", [AilingLan, AilingMesh])
+def test_a_slow_disk_delays_an_ack_by_one_commit_and_the_renewal_has_the_full_time(kind):
+    swarm = kind(2, pool=Pool(0x0A000080, 25, 32), lead_time_s=300)
+    swarm.machines[0].sync_s, swarm.machines[1].sync_s = 3, 7
+    swarm.come(4, at=0, then_s=40)
+    devices = swarm.come(3, at=0, gap_s=37, then_s=0)
+    assert min(device.waited_s for device in devices) < 4
+    assert {device.lease.lease_time_s for device in devices} == {300}, "no replica had the lease"
+    swarm.run_for(150)
+    assert {device.lease.lease_time_s for device in devices} == {3600}
 
 
 def test_a_slow_server_seems_dead_until_its_disk_recovers():

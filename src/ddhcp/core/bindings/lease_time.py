@@ -244,7 +244,7 @@ class LeaseTimes(Component):
 
     def can_await_replica(self, address: Address) -> bool:
         """Return whether a replica of ``address`` is likely to store a lease before its client retransmits."""
-        if self._context.stopping or not self._context.has_carrier:
+        if not self._context.awaits_replicas or not self._context.has_carrier:
             return False
         return not all(peer.is_unreachable for peer in self._replica_sets.at(address).peers)
 

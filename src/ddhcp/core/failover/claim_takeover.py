@@ -11,6 +11,7 @@ import logging
 import math
 from typing import Final
 
+from ..bindings.lease_time import LeaseTimes
 from ..effects import ForgetBlock
 from ..instants import LONG_AGO
 from ..ownership.block_claiming import BlockClaimer
@@ -24,7 +25,7 @@ from ..state.component import Component, State
 from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
 
-RESCAN_S: Final = 15.0  # between checks of a block that has no claim
+RESCAN_S: Final = 15.0  # between checks of a block that has no claim, or that is left to its owner
 ASK_GAP_S: Final = 1.0  # between two requests for a missing claim
 TRANSFER_POLL_S: Final = 0.75  # while etcd is asked to transfer a block
 # A claim is taken over only this long after its last announcement, which bounds the contest if a link works in one
@@ -44,13 +45,14 @@ class ClaimTakeover(Component):
 
     def __init__(
         self, state: State, announcer: Announcer, claimer: BlockClaimer, own_blocks: OwnBlocks,
-        channels: Channels,
+        channels: Channels, lease_times: LeaseTimes,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._announcer = announcer
         self._claimer = claimer
         self._own_blocks = own_blocks
         self._channels = channels
+        self._lease_times = lease_times
         self._unannounced: list[Block] = []  # the blocks whose claim ``flush`` is to announce
         self._may_be_contested = False  # one of them was taken from a node that may still run
 
@@ -99,7 +101,7 @@ class ClaimTakeover(Component):
         is_leader = self._replica_sets.is_leader(replicas)
         if block is not None and block.state is BlockState.CLAIMED:
             may_take = is_leader and replicas.epoch and _may_be_members_claim(replicas, block)
-            return self._take_over(block, now) if may_take else math.inf
+            return self._take_over(replicas, block, now) if may_take else math.inf
         return self._review_unclaimed(replicas, block, now, is_leader=is_leader)
 
     def _review_own(self, replicas: ReplicaSet, block: Block) -> None:
@@ -128,8 +130,21 @@ class ClaimTakeover(Component):
                 self._channels.update(peer, replicas.index, now).asks = True
                 self._replica_sets.note_claim_asked(replicas, now)
 
-    def _take_over(self, block: Block, now: float) -> float:
+    def _is_left_to_owner(self, replicas: ReplicaSet, block: Block, now: float) -> bool:
+        """Return whether this node is still joining, and leaves the claim to an unreachable partner that may run.
+
+        That partner would suspect a second set behind the new claim, and stop allocating (``ReplicaSets.note_claim``).
+        This node cannot allocate either, and needs the claim for renewals only where leases must end with the claim.
+        """
+        owner = self._peers.partners.get(block.owner_address)
+        if owner is None or replicas.has_active(SELF) or self._lease_times.is_capped(block.index, now):
+            return False
+        return owner.is_unreachable and not owner.has_left and replicas.has_live(owner.address)
+
+    def _take_over(self, replicas: ReplicaSet, block: Block, now: float) -> float:
         """Take a claim from another member, once that member is quiet and etcd agrees. Returns when to recheck."""
+        if self._is_left_to_owner(replicas, block, now):
+            return now + RESCAN_S
         former = self._peers.get(block.owner_address)
         quiet_at = block.announced_at + QUIET_S
         may_still_announce = former is not None and not former.has_left and not block.is_relayed

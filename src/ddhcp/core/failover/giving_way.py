@@ -23,6 +23,7 @@ from .absences import Absences
 from .supervisor import Supervisor
 
 REVIEW_S: Final = 1.0  # between two looks at the partners, while this node is slow
+NOTICES_WITHIN_S: Final = 5.0  # a partner may learn of its own slow disk only by storing this node's late records
 
 
 class GivingWay(Component):
@@ -54,6 +55,7 @@ class GivingWay(Component):
     def on_slowness(self, event: Slowness, now: float) -> None:
         """Note whether the machine is slow."""
         self._context.commit_s = event.commit_s
+        self._context.awaits_replicas = not event.commit_s and not self._context.stopping
         if event.is_slow == self._context.is_slow:
             return
         self._context.is_slow = event.is_slow
@@ -107,7 +109,7 @@ class GivingWay(Component):
 
     def _is_ready(self, peer: Peer, now: float) -> bool:
         """Return whether this node may begin to give way to a healthy partner."""
-        if peer.last_sign_at <= self._slow_since:  # the partner may have given way itself
+        if peer.last_sign_at <= self._slow_since + NOTICES_WITHIN_S:  # the partner may be slow, or have given way
             return False
         if now < peer.restarted_at + GRACE_S:  # the partner may be waiting for this node's leases
             return False
