@@ -59,6 +59,7 @@ def test_a_killed_partner_yields_one_message_and_its_return_another(site):
 
     titles = ["[ddhcp] attic: Server unreachable (cellar)", "[ddhcp] attic: Resolved: Server unreachable (cellar)"]
     assert [each["subject"] for each in mail.received] == [each["title"] for each in web.received] == titles
+    first.run("until grep -q 'ended peer-missing' /run/calls; do sleep 0.1; done")
     calls = first.run("grep peer-missing /run/calls").stdout.splitlines()
     assert calls == ["finding began peer-missing cellar", "finding ended peer-missing cellar"]
     assert first.run("grep -rl SECRET /etc/ddhcp /var/lib/ddhcp").stdout == "/etc/ddhcp/lan.notify\n"

@@ -10,8 +10,10 @@ import re
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import datetime, timedelta
 from ipaddress import IPv4Address, IPv4Network
+from pathlib import Path
 
 import pytest
 from scapy.layers.dhcp import BOOTP, DHCP
@@ -46,6 +48,17 @@ def running_mesh(make_mesh: Callable[[int], Mesh], realms: int, *arguments: str)
         mesh.start(realm, *arguments)
     mesh.wait_for_blocks(PATIENCE_S)
     return mesh
+
+
+def patient(program: Program) -> Program:
+    """Return a client that does not retransmit just because the machine is busy. dhcpcd waits 3 s or more anyway."""
+
+    def command(path: str, directory: Path) -> list[str]:
+        with (directory / "dhclient.conf").open("a") as settings:
+            settings.write("initial-interval 10; backoff-cutoff 30; reboot 30; timeout 60;\n")
+        return program.command(path, directory) + (["-T", "10"] if program is UDHCPC else [])
+
+    return replace(program, command=command)
 
 
 def dhcp_packets(capture: Capture, client: int) -> Iterator[tuple[Ether, int]]:
@@ -109,7 +122,7 @@ def test_a_client_gets_a_lease_in_four_packets(make_mesh: Callable[[int], Mesh],
     mesh = running_mesh(make_mesh, 1, *NODE)
     client = mesh.clients.add(0)
     capture = mesh.capture_at_client(client)
-    mesh.clients.start(client, program, tied=True)
+    mesh.clients.start(client, patient(program), tied=True)
     address = mesh.wait_for_lease(client, PATIENCE_S)
     assert IPv4Address(address) in POOL
     assert address not in (layout.GATEWAY, str(POOL.network_address), str(POOL.broadcast_address))
@@ -201,7 +214,7 @@ def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int]
     mesh.clients.roam(client, 1)
     seen = len(mesh.clients.events(client))
     capture = mesh.capture_at_client(client)
-    mesh.clients.start(client, program, tied=True, previous_address=address)
+    mesh.clients.start(client, patient(program), tied=True, previous_address=address)
     assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address
     assert_holds(mesh, client, program, address)
     assert_never_refused(mesh, client)

@@ -53,12 +53,6 @@ class Site:
     def logged(self, event: str) -> bool:
         return f" {event} " in self.log.read_text()
 
-    def serve_known(self) -> int:
-        """Run the bound clients briefly and count their ACKs."""
-        before = self.tally.acks
-        self.known.run(boot_time() + FAILING_S)
-        return self.tally.acks - before
-
     def holders(self) -> int:
         """How many of the new clients have a lease."""
         return sum(client.address != 0 for client in self.new.clients.values())
@@ -105,22 +99,30 @@ def fill(disk: Path) -> Path:
     return filler
 
 
+def keep_trying(clients: Load, until: Callable[[], bool], what: str) -> None:
+    def has_happened() -> bool:
+        clients.run(boot_time() + FAILING_S)
+        return until()
+
+    wait_until(has_happened, PATIENCE_S, what)
+
+
 def assert_degraded(site: Site) -> None:
     """Assert that only existing leases are acknowledged, and that the failure is reported."""
-    site.new.run(boot_time() + FAILING_S)
+    counters = ("daemon.commit_errors", "daemon.answers_withheld")
+    keep_trying(site.new, lambda: all(map(site.statistics().get, counters)), "a failed commit and a withheld ACK")
+    site.new.drain()
     assert site.holders() == 0
     assert site.logged("store-failed")
-    statistics = site.statistics()
-    assert statistics["daemon.commit_errors"] > 0
-    assert statistics["daemon.answers_withheld"] > 0
-    assert site.serve_known() > 0, "renewals that need no write continue"
+    acks = site.tally.acks
+    keep_trying(site.known, lambda: site.tally.acks > acks, "renewals that need no write")
     assert site.has_all_leases()
 
 
 def assert_recovered(site: Site) -> None:
     """Assert that the same process serves all clients again."""
     assert site.new.serve_all(PATIENCE_S * 2)
-    assert site.logged("store-recovered")
+    wait_until(lambda: site.logged("store-recovered"), PATIENCE_S, "the report of the recovery")
     assert not site.logged("internal-error")
     assert site.has_all_leases()
 

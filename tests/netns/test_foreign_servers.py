@@ -80,4 +80,4 @@ def test_a_router_that_wins_a_device_and_a_new_device_are_reported_unasked(isola
 
         assert '"doorbell" (B8:27:EB:00:00:01), Raspberry Pi, 192.168.1.' in message_about("New device")
         call = "new-device doorbell, Raspberry Pi, 192.168.1.0/24\n"
-        wait_until(lambda: call in host.run("cat /run/calls").stdout, TIMEOUT_S, "the hook", 0.2)
+        wait_until(lambda: call in host.run("cat /run/calls || true").stdout, TIMEOUT_S, "the hook", 0.2)

@@ -89,6 +89,7 @@ def test_a_new_node_lists_its_clients_only_with_a_key(make_mesh, has_key, tmp_pa
         return places, [each["why"] for each in reply["nodes"]["missing"]]
 
     expected = ([(address, True)], []) if has_key else ([], ["private"])
+    wait_until(mesh.nodes[1].is_responding, PATIENCE_S, "the other node")
     wait_until(lambda: answer() == expected, PATIENCE_S, "the answer")
 
 

@@ -152,8 +152,12 @@ def test_the_dashboard_has_data_and_an_alert_fires(watched: tuple[Mesh, Promethe
     send_malformed_packet(0)
     wait_until(lambda: empty() == set(), TIMEOUT_S, "an answer to every question")
     wait_until(lambda: prometheus.values('sum(ddhcp_leases{state="leased"})') == [1], TIMEOUT_S, "the lease")
-    active = {name for name, state in prometheus.alerts("ddhcp").items() if state != "inactive"}
-    assert active <= {"DdhcpNoRouterAdvertisement"}  # these links have no router, which is noticed after 12 s
+
+    def active() -> set[str]:
+        """A late scrape, or one just before the lease's replication, makes an alert pending for a moment."""
+        return {name for name, state in prometheus.alerts("ddhcp").items() if state != "inactive"}
+
+    wait_until(lambda: active() <= {"DdhcpNoRouterAdvertisement"}, TIMEOUT_S, "no alert but for the missing router")
 
     mesh.nodes[1].process.kill()
     wait_until(lambda: prometheus.alerts("ddhcp")["DdhcpDown"] == "pending", TIMEOUT_S, "the alert to be pending")

@@ -171,7 +171,7 @@ def test_the_daemon_needs_only_two_capabilities(make_mesh: Callable[[int], Mesh]
 def test_the_hook_receives_endlearning_lease_and_release(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     calls = tmp_path / "told"
     hook = tmp_path / "hook"
-    hook.write_text(f'#!/bin/sh\necho "$@" >>{calls}\n')
+    hook.write_text(f'#!/bin/sh\necho "$DDHCP_SEQUENCE" "$@" >>{calls}\n')
     hook.chmod(0o755)
     mesh = make_mesh(1)
     mesh.start(0, "-t", "2", "-B", "4", "-b", "3", "-H", str(hook))
@@ -181,7 +181,12 @@ def test_the_hook_receives_endlearning_lease_and_release(make_mesh: Callable[[in
     mesh.clients.release(client)
 
     def lines() -> list[str]:
-        return calls.read_text().splitlines() if calls.exists() else []
+        """Hooks run side by side, so only their numbers tell the order."""
+        numbered = dict(line.split(" ", 1) for line in calls.read_text().splitlines()) if calls.exists() else {}
+        return [numbered[number] for number in sorted(numbered, key=int)]
 
-    wait_until(lambda: f"release {address} {mac}" in lines(), PATIENCE_S, "the hook's third call")
-    assert lines() == ["endlearning", f"lease {address} {mac}", f"release {address} {mac}"]
+    expected = ["endlearning", f"lease {address} {mac}", f"release {address} {mac}"]
+    wait_until(lambda: set(expected) <= set(lines()), PATIENCE_S, "the hook's three calls")
+    first, *leases, last = lines()
+    assert [first, *set(leases), last] == expected
+    assert len(leases) <= mesh.nodes[0].statistics()["dhcp.recv_request"], "only a retransmission repeats the call"

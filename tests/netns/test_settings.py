@@ -169,7 +169,7 @@ def test_a_hook_of_an_unprivileged_daemon_has_no_capabilities(make_mesh: Callabl
     place.mkdir()
     os.chmod(place, 0o777)
     hook = place / "hook"
-    hook.write_text("#!/bin/sh\ngrep -E '^(Uid|CapEff|CapPrm)' /proc/self/status > " + f"{place}/seen\n")
+    hook.write_text("#!/bin/sh\ngrep -E '^(Uid|CapEff|CapPrm)' /proc/self/status >> " + f"{place}/seen\n")
     hook.chmod(0o755)
     arguments = ("--user", NOBODY, "--store", f"{place}/state/l.sqlite", "-C", f"{place}/run/s", "-H", str(hook))
     node = mesh.start(0, *QUICK, *arguments)

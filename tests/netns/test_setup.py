@@ -23,7 +23,7 @@ from ddhcp.testbed.waiting import wait_until
 from support.hosts import NAME_SERVER, ROUTER, TIMEOUT_S, Host, Switch
 from support.machine import run
 from support.seeds import new_mac
-from support.setup_site import FIRST, SECOND, Client, clients, resolve, switch
+from support.setup_site import AWAIT_EXIT, FIRST, SECOND, Client, clients, resolve, switch
 from support.testbed.pair import has_lost_lease
 
 __all__ = ["switch"]  # fixtures
@@ -31,8 +31,6 @@ __all__ = ["switch"]  # fixtures
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 UNANSWERED_S = 8.0  # a new node that does not wait for its policy answers after five seconds
-# A stopping daemon closes its control socket before it releases its ports and its store.
-AWAIT_EXIT = "while ddhcpctl status || find /run/ddhcp -name ddhcp.pid | grep -q .; do sleep 0.1; done"
 
 
 def hosts_of(leased: list[Client]) -> set[int]:
@@ -213,7 +211,7 @@ def test_a_joining_or_restored_server_serves_nothing_before_it_has_the_policy(sw
     command = first.json("ddhcp init --range 192.168.1.40-192.168.1.49")["join_command"]
     first.run(f"ddhcpctl reserve {printer.mac.hex(':')} 192.168.1.7")
     backup = first.run("ddhcpctl config show").stdout
-    first.run("ddhcpctl drain")
+    first.run(f"ddhcpctl drain; {AWAIT_EXIT}")
 
     with subprocess.Popen(second.command(f"exec {command} --timeout 3"), stdout=subprocess.PIPE, text=True) as join:
         wait_until(lambda: second.run("ls /etc/ddhcp || true").stdout, TIMEOUT_S, "the files")
@@ -227,7 +225,7 @@ def test_a_joining_or_restored_server_serves_nothing_before_it_has_the_policy(sw
     status = second.json("ddhcpctl status")
     assert (status["health"], status["problems"][0]["name"]) == ("failing", "policy-missing")
 
-    first.run(f"{AWAIT_EXIT}; ddhcp init")
+    first.run("ddhcp init")
     wait_until(lambda: second.json("ddhcpctl status")["health"] != "failing", TIMEOUT_S, "the policy", 0.5)
     assert "set up already" in second.run(command).stderr
 

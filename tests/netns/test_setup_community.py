@@ -11,7 +11,7 @@ import pytest
 from ddhcp.dhcp import constants as c
 from support.hosts import ROUTER, Host, Switch
 from support.mesh_guide import command, firmware_file, join_command
-from support.setup_site import FIRST, SECOND, clients, switch
+from support.setup_site import AWAIT_EXIT, FIRST, SECOND, clients, switch
 
 __all__ = ["switch"]  # fixtures
 
@@ -64,7 +64,7 @@ def test_a_joiner_that_does_not_route_keeps_the_common_router(switch: Switch) ->
     first, second = gateway(switch, "attic", FIRST), switch.host("cellar", SECOND)
     joined = second.json(first.json("ddhcp init")["join_command"])
     assert {each["name"] for each in joined["check"]["findings"]} == {"dns-not-redundant"}
-    first.run("ddhcpctl drain")
+    first.run(f"ddhcpctl drain; {AWAIT_EXIT}")
     assert told(switch, 0) == (FIRST, FIRST)
     second.run(f"ddhcpctl config set routers={ROUTER}")
     assert told(switch, 1) == (ROUTER, FIRST)

@@ -139,6 +139,7 @@ def test_option_81_flags_are_answered_and_honoured(lan: Lan, server: NameServer,
         lan.lease([client], PATIENCE_S)
         assert client.received[81] == client.mac[5:] + b"\xff\xffpc%d.home.example." % client.mac[5]
         assert client.received[15] == b"home.example"
+    eventually(lambda: all(node.is_responding() for node in nodes), "both servers")
     eventually(lambda: all(node.statistics()["ddhcp.ddns.registered"] >= 2 for node in nodes), "the records")
     answers = [server.dig(f"pc{client.mac[5]}.home.example", "-x", dotted(client.address)) for client in clients]
     assert answers == [[], ["pc0.home.example."], [dotted(clients[2].address), "pc1.home.example."]]

@@ -29,6 +29,12 @@ pytestmark = pytest.mark.netns
 QUICK = ("-L", "-t", "2")
 PATIENCE_S = 60  # mostly for interpreter startup on a busy machine
 SHORT_LEASE_S = 20  # the shortest that dhcpcd accepts
+# With the usual head start, a short pause of the preferred server or of the client rightly causes a second offer.
+LONG_HEAD_START = """
+from ddhcp.core.clients.admission import load_balancing
+load_balancing.DEFER_S *= 4
+load_balancing.LAST_S *= 4
+"""
 
 
 @pytest.fixture
@@ -38,9 +44,9 @@ def lan(make_mesh: Callable[[int], Mesh]) -> Iterator[Lan]:
     made.close()
 
 
-def start_both(lan: Lan, *arguments: str) -> None:
+def start_both(lan: Lan, *arguments: str, setup: str = "") -> None:
     for realm in (0, 1):
-        lan.start(realm, *QUICK, *arguments)
+        lan.start(realm, *QUICK, *arguments, setup=setup)
     lan.mesh.wait_for_blocks(PATIENCE_S)
     for node in lan.mesh.nodes.values():
         wait_until(partial(has_partner, node), PATIENCE_S, "the servers to meet")
@@ -147,6 +153,13 @@ def test_leases_survive_a_rolling_pool_change(lan: Lan, tmp_path: Path) -> None:
     assert not lost(clients)
 
 
+class PatientClient(DhcpClient):
+    """Does not retransmit just because the machine is busy."""
+
+    def retry_delay_s(self, now: float) -> float:
+        return 10.0
+
+
 class SingleServerClient(DhcpClient):
     """Accepts offers from only one server, chosen by the parity of its MAC address."""
 
@@ -171,7 +184,7 @@ class RapidCommitClient(DhcpClient):
 def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Path) -> None:
     """Includes clients that select the deferring server, use rapid commit or have a reservation."""
     path = tmp_path / "ddhcp.toml"
-    plain, single_server = new_clients(20), new_clients(10, first=100, kind=SingleServerClient)
+    plain, single_server = new_clients(20, kind=PatientClient), new_clients(10, first=100, kind=SingleServerClient)
     rapid, known = new_clients(10, first=200, kind=RapidCommitClient), new_clients(4, first=300)
     path.write_text(
         "[dhcp]\nrapid-commit = true\n"
@@ -180,7 +193,7 @@ def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Pa
             for number, client in enumerate(known, 1)
         )
     )
-    start_both(lan, "-F", str(path), "-s", str(len(plain)))  # neither must wait for a claim
+    start_both(lan, "-F", str(path), "-s", str(len(plain)), setup=LONG_HEAD_START)  # neither must wait for a claim
     lan.lease(plain)
     assert sum(counters(lan, "dhcp.send_offer")) == len(plain)
     assert all(counters(lan, "dhcp.send_offer")), "the load is shared"

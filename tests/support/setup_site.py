@@ -16,6 +16,8 @@ from support.hosts import TIMEOUT_S, Switch
 from support.testbed.lan import new_clients
 
 FIRST, SECOND = "192.168.1.2", "192.168.1.3"
+# A stopping daemon closes its control socket before it releases its ports and its store.
+AWAIT_EXIT = "while ddhcpctl status || find /run/ddhcp -name ddhcp.pid | grep -q .; do sleep 0.1; done"
 
 
 class Client(DhcpClient):

@@ -80,10 +80,10 @@ def test_a_missing_interface_is_none(netlink: IPRoute, name: str) -> None:
 @pytest.mark.parametrize("end", ["edge0", "edge0b"])
 def test_an_interface_that_is_down_or_without_carrier_is_not_up(netlink: IPRoute, end: str) -> None:
     make_pair(netlink)
+    wait_until(lambda: get_interface("edge0").is_up, TIMEOUT_S, "the carrier")
     netlink.link("set", index=socket.if_nametoindex(end), state="down")
-    found = get_interface("edge0")
-    assert found is not None
-    assert not found.is_up
+    # The kernel reports a change of the carrier up to a second late.
+    wait_until(lambda: not get_interface("edge0").is_up, TIMEOUT_S, "the loss of the carrier")
 
 
 def test_a_tentative_link_local_address_is_not_usable(netlink: IPRoute) -> None:
@@ -92,7 +92,8 @@ def test_a_tentative_link_local_address_is_not_usable(netlink: IPRoute) -> None:
     sysctl("edge0", "dad_transmits", 100)
     for end in ("edge0b", "edge0"):
         netlink.link("set", index=socket.if_nametoindex(end), state="up")
-    addresses = netlink.get_addr(family=socket.AF_INET6, index=socket.if_nametoindex("edge0"))
+    index = socket.if_nametoindex("edge0")
+    addresses = wait_until(lambda: list(netlink.get_addr(family=socket.AF_INET6, index=index)), TIMEOUT_S, "an address")
     assert [message.get("address")[:4] for message in addresses] == ["fe80"], "the kernel is still trying it"
     found = get_interface("edge0")
     assert found is not None

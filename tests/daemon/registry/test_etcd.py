@@ -266,9 +266,9 @@ class ClosingEtcd(BaseHTTPRequestHandler):
         self.send_response(HTTPStatus.OK)
         self.send_header("Content-Length", str(len(answer)))
         self.end_headers()
-        self.wfile.write(answer)
         self.connections[-1] += 1
         self.close_connection = self.connections[-1] == 2
+        self.wfile.write(answer)  # last, since the client may read the counts at once
 
     def log_message(self, format: str, *arguments: object) -> None:
         """Suppress request logging."""

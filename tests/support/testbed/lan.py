@@ -47,9 +47,10 @@ class Lan:
             inside.set_up(interface)
             inside.add_address(interface, self.addresses[realm], layout.PREFIX_LEN)
 
-    def start(self, realm: int, *arguments: str) -> Node:
+    def start(self, realm: int, *arguments: str, setup: str = "") -> Node:
         """Start ddhcp with one interface for both clients and peers."""
-        return self.mesh.start(realm, "-c", layout.CLIENT_INTERFACE, "-i", layout.CLIENT_INTERFACE, *arguments)
+        links = ("-c", layout.CLIENT_INTERFACE, "-i", layout.CLIENT_INTERFACE)
+        return self.mesh.start(realm, *links, *arguments, setup=setup)
 
     def run(self, realm: int, command: Sequence[str], environment: Mapping[str, str]) -> Popen[bytes]:
         """Start a program in a server's namespace; it dies with the calling process."""
