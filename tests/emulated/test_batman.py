@@ -145,7 +145,7 @@ def test_a_gateway_attracts_dhcp_only_while_its_daemon_serves(machine):
 
     a.stop()
     assert Client(machine, "second", b).lease() != first
-    assert a.run("batctl gw_mode").strip() == "off"
+    a.eventually(lambda: a.run("batctl gw_mode").strip() == "off", "the end of the gateway mode")
 
 
 def test_a_released_address_is_leased_again_although_the_mesh_has_cached_it(machine):

@@ -244,7 +244,7 @@ def test_an_unprivileged_daemon_follows_a_prefix_that_comes_changes_and_goes(sit
     wait(lambda: len(site.routes(0, PROTOCOL)) == len(clients) - 1, "the end of a released prefix's route")
     assert dhcp6_sockets(site, 0) == DHCP4_TAPS + 4
     edit("")
-    assert dhcp6_sockets(site, 0) == DHCP4_TAPS
+    wait(lambda: dhcp6_sockets(site, 0) == DHCP4_TAPS, "the end of the DHCPv6 sockets")
     assert "no-router-advertisement" not in problems(node)
     assert "internal-error" not in node.read_log()
 

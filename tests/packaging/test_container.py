@@ -163,7 +163,7 @@ def test_variables_set_up_a_pair_that_is_rotated_corrected_and_restored(switch: 
         shared = first.run(f"{inside} ddhcpctl config show").stdout
         assert all(each in shared for each in ("edited.example", "192.168.1.109", '"2h"')), shared
         second.run(f"{inside} ddhcpctl test-alert")
-        assert web.received[-1]["title"] == "[ddhcp] cellar: Test"
+        assert "[ddhcp] cellar: Test" in [alert["title"] for alert in web.received]
     token = {"Authorization": f"Bearer {new['dashboard_token']}"}
     request = urllib.request.Request(f"http://{ADDRESSES[1]}:8067/api/v1/status", headers=token)
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S).close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import json
 import logging
 import os
@@ -135,6 +136,7 @@ def test_calls_start_in_order_up_to_the_concurrency_limit(make_hooks: Callable[[
 
 
 def test_no_zombies_and_no_descriptors_are_left(make_hooks: Callable[[str], Hooks]) -> None:
+    gc.collect()  # earlier tests' garbage may hold descriptors
     children_before, descriptors_before = children(), len(os.listdir("/proc/self/fd"))
     hooks = make_hooks("exit 3")
     for _ in range(3 * MAX_RUNNING):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import ipaddress
 import os
 import select
@@ -180,6 +181,7 @@ def test_a_notification_overflow_is_reported(netlink: IPRoute) -> None:
 
 def test_no_descriptors_leak(netlink: IPRoute) -> None:
     make_pair(netlink)
+    gc.collect()  # earlier tests' garbage may hold descriptors
     before = os.listdir("/proc/self/fd")
     for name in ("edge0", "edge1", "lo"):
         get_interface(name)
