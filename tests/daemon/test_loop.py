@@ -33,7 +33,7 @@ class FailingNode:
 
     inspect = SimpleNamespace(peers=lambda now: [])
     subnets = SimpleNamespace(reach=SimpleNamespace(has_partners=False))
-    config = SimpleNamespace(policy=Policy(), keys=None)
+    config = SimpleNamespace(policy=Policy(), keys=None, has_registry=False)
     registrations = None
 
     def __init__(self, failures: int) -> None:
