@@ -8,6 +8,7 @@ import pty
 import re
 import socket
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -144,3 +145,31 @@ def test_an_old_server_in_a_network_that_nobody_has_named_stops_the_switch(switc
         assert new.json(f"{INIT} /run/new.toml -c eth0")["import"]["interfaces"] == ["eth0"]
         assert list(new.json("ddhcpctl status")["client_interfaces"]) == ["eth0"]
         assert switch.lease(new_clients(1))
+
+
+def test_one_subnet_moves_and_dnsmasq_keeps_the_other(switch: Switch, first: Host, tmp_path: Path) -> None:
+    moved, kept = new_clients(2)
+    with contextlib.closing(Switch(tmp_path, "switch1", "10.9.0.1")) as vlan:
+        vlan.add_interface(first, "eth1", "10.9.0.2")
+        assert switch.lease([moved])
+        assert vlan.lease([kept])
+        before = moved.address, kept.address
+        report = first.run("ddhcp-import -o /run/new.toml /etc/dnsmasq.conf --network 192.168.1.0/24").stdout
+        assert "bind-dynamic" in report
+        first.run(f"{STOP}; cp /var/lib/misc/dnsmasq.leases /run/copy")
+        first.run("sed -i 's/^dhcp-range=192.*/bind-dynamic/' /etc/dnsmasq.conf; dnsmasq")
+        keyboard, terminal = pty.openpty()
+        os.write(keyboard, b"yes\nanyway\n")
+        init = first.command("ddhcp init --from /run/copy /run/new.toml")
+        subprocess.run(init, stdin=terminal, timeout=TIMEOUT_S, check=True)
+        os.close(keyboard)
+        os.close(terminal)
+
+        # A renewal is unicast, so it reaches only one of the two servers that share port 67.
+        moved.renew(time.monotonic())
+        assert switch.crowd.run(lambda: moved.state == "BOUND", TIMEOUT_S)
+        kept.renew(time.monotonic())
+        assert vlan.crowd.run(lambda: kept.state == "BOUND", TIMEOUT_S)
+        assert (moved.address, kept.address) == before
+        assert not any(map(has_lost_lease, (moved, kept)))
+        assert list(first.json("ddhcpctl status")["client_interfaces"]) == ["eth0"]
