@@ -57,6 +57,8 @@ MESH_SEEDS = {
     1064: "the owner of a stored claim returns without its store",
     1119: "a node forgets a spare block, and restarts twice more",
     1223: "a stored claim of a released block outlasts a lowering",
+    3002: "a new node's share overlaps that of a retired node",
+    3106: "a node joins before the others have noticed a death",
 }
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 

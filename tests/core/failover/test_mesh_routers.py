@@ -1,5 +1,6 @@
 """Mesh routers as they are: without a disk or a battery clock, unplugged, and cut off."""
 
+import random
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -116,6 +117,26 @@ def test_probes_protect_the_devices_in_blocks_that_an_unplugged_node_had_claimed
     assert len(held) == 8
     assert len(mesh.held()) > SIZE / 2
     assert held.isdisjoint(mesh.held().values())
+
+
+@pytest.mark.parametrize("cut_s", [1, 200], ids=["unnoticed", "noticed"])
+@pytest.mark.parametrize("is_new", [True, False], ids=["joins", "reboots"])
+def test_a_node_that_starts_in_a_split_leaves_the_island_its_share(is_new, cut_s):
+    config = replace(MESH, pool=Pool(0x0A000000, 25, 4))
+    mesh = VirtualMesh(3 if is_new else 4, config)
+    mesh.split(1)
+    mesh.live(cut_s)
+    if is_new:
+        mesh.add(Node(config, random.Random(3)))
+    mesh.reboot(3, 1, is_clean=False, has_disk=False)
+    devices = mesh.arrive(*[1, 3] * 40)
+    mesh.live(30)
+    served = [device.node for device in devices if device.number in mesh.held()]
+    assert min(served.count(1), served.count(3)) >= 15
+    assert mesh.duplicates == []
+    mesh.split()
+    mesh.live(300)
+    assert len(mesh.held()) == len(devices)
 
 
 def test_a_node_probes_an_address_before_lending_it():

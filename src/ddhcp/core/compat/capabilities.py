@@ -209,6 +209,11 @@ def keeps_lead_time(peer: Peer) -> bool:
     return peer.can(CAN_KEEP_LEAD) and not peer.partner_address
 
 
+def reads_possible_claims(peer: Peer) -> bool:
+    """Return whether a peer ignores a possible claim of a node that it has heard. Both rules came with version 0.9."""
+    return keeps_lead_time(peer)
+
+
 def is_slow(peer: Peer) -> bool:
     """Return whether a peer's last HELLO said that its machine is slow. An older peer never says so."""
     return peer.can(IS_SLOW)

@@ -66,6 +66,7 @@ class Peer:
     software: str = ""
     restarted_at: float = -math.inf  # when its incarnation last changed
     joined_at: float = -math.inf  # when it joined or restarted, if that was after this node's start
+    met_at: float = -math.inf  # its first HELLO since this node's start
     has_left: bool = False  # its last message announced its shutdown
     stopped_at: float = -math.inf  # when it last announced its shutdown
     hello_count: int = 0  # how often this node has asked it for a HELLO

@@ -233,6 +233,7 @@ class PeerDiscovery(Component):
         is_new = not was_identified or peer.incarnation != message.incarnation
         if is_new:
             peer.restarted_at = now if peer.is_ddhcp else LONG_AGO
+            peer.met_at = peer.met_at if peer.is_ddhcp else now
             # A peer that answers this node's first HELLO was there before, and has not just joined.
             peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else LONG_AGO
         peer.is_ddhcp = True

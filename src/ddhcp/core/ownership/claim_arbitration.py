@@ -45,6 +45,7 @@ from ..state.mesh_terms import silence_s
 from ..state.peers import Peers
 
 ARBITERS: Final = 2  # per block, possibly including the claimant
+MAX_NEWCOMERS: Final = 3  # in a row on the ring, behind which a silent node's share is still found
 CONSENT_RETRY_S: Final = 0.25  # interval between consent requests
 CONSENT_WITHIN_S: Final = 2.5  # without consent by then, the claim is abandoned
 SILENT_S: Final = 10.0  # how long the blocks of an unresponsive arbiter are avoided
@@ -140,9 +141,26 @@ class ClaimArbitration(Component):
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.started_at, self._context.link_up_at)
         return alive_at + self._context.exclusion_s(self._times.longest_of_s(peer.address, index, alive_at))
 
-    def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[NodeIdentity, ...]:
+    def _arbiters_of(self, index: BlockIndex, now: float, count: int = ARBITERS) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
-        return self._placement.arbiters(index, ARBITERS, lambda address: self._may_arbitrate(address, index, now), now)
+        return self._placement.arbiters(index, count, lambda address: self._may_arbitrate(address, index, now), now)
+
+    def silent_sharer(self, index: BlockIndex, claimant: Peer, now: float) -> Peer | None:
+        """Return a mesh node that has been silent since before a claimant's start, and counts a block as its share.
+
+        The claimant may not know that node. And that node's ring lacks the nodes that have joined during its silence.
+        """
+        if self._context.has_partner or not self._requires_consent or claimant.joined_at == LONG_AGO:
+            return None
+        joined_at = claimant.joined_at
+        for address in self._arbiters_of(index, now, 1 + MAX_NEWCOMERS):
+            peer = self._peers.get(address)
+            if peer is None:  # this node
+                return None
+            if LONG_AGO < peer.heard_at < joined_at:
+                return peer
+            joined_at = min(joined_at, peer.met_at)
+        return None
 
     def is_relay_for(self, index: BlockIndex, requester: Peer, now: float) -> bool:
         """Return whether this node is one of the two live nodes that relay a block's claim to ``requester``."""

@@ -21,6 +21,7 @@ from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity
 from ...swarm import Claim, HeardClaim, Hearsay
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.peer_activity import PeerActivity
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredClaim, StoredPeer
@@ -44,7 +45,7 @@ from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer
 from .claim_arbitration import ClaimArbitration
 from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
-from .relayed_claims import RelayedClaims
+from .relayed_claims import POSSIBLE_OWNER_ID, RelayedClaims
 
 
 def _is_unused_consent(row: StoredClaim, replicas: ReplicaSet | None) -> bool:
@@ -341,12 +342,18 @@ class PeerClaims(Component):
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
+            elif claim.owner_id == POSSIBLE_OWNER_ID and self._has_met(claim.owner):
+                continue  # the two nodes' shares do not overlap
             elif claim.closed_s == NOTICE_S:
                 self._activity.on_indirect_claim(claim.owner, claim.owner_id, now, now)
                 self._silences.note_user(claim.index, claim.owner, now)
             elif claim.owner != peer.address:  # the sender's own claims go through ``on_unicast_claims``
                 self._on_relayed_claim(claim, now)
         self._claimer.ensure_supply(now)
+
+    def _has_met(self, node: NodeIdentity) -> bool:
+        peer = self._peers.get(node)
+        return node == self._context.address or (peer is not None and peer.heard_at > LONG_AGO)
 
     def _on_relayed_claim(self, claim: HeardClaim, now: float) -> None:
         """Accept a relayed claim of a block without a known owner.

@@ -18,12 +18,12 @@ from itertools import islice
 
 from ...primitives.identifiers import Address, BlockIndex
 from ...swarm import HeardClaim, Redirect
-from ..compat.capabilities import follows_redirects
+from ..compat.capabilities import follows_redirects, reads_possible_claims
 from ..identity.peer import Peer
 from ..membership.claim_sync import ClaimSync
 from ..membership.startup_learning import Learning
 from ..safeguards import Safeguard
-from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
+from ..state.blocks import MAX_TIMEOUT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
 from ..state.silences import NOTICE_S
@@ -33,6 +33,7 @@ from .claims import Claims
 from .orphaned_blocks import Orphans
 
 MAX_REPORTED = 8 * CLAIMS_PER_MESSAGE  # claims per reply; the others are relayed when they are inquired
+POSSIBLE_OWNER_ID = b"\xff" * len(ZERO_ID)  # in place of the node id of a silent node that only may have the block
 REPLY_PAUSE_S = 1.0  # minimum interval between full replies to one peer
 
 
@@ -101,10 +102,29 @@ class RelayedClaims(Component):
 
         self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
 
-    def on_inquired(self, indices: Iterable[BlockIndex], peer: Peer, now: float) -> None:
+    def on_inquired(self, indices: tuple[BlockIndex, ...], peer: Peer, now: float) -> None:
         """Send a peer the known claims of the blocks that it wants to claim, as it may not reach their owners."""
         blocks = (self._table.get(index) for index in indices)
         self.send([block for block in blocks if block is not None and self._must_relay(peer, block, now)], peer, now)
+        if reads_possible_claims(peer):
+            self._relay_possible_claims(indices, peer, now)
+
+    def _relay_possible_claims(self, indices: Iterable[BlockIndex], peer: Peer, now: float) -> None:
+        """Keep a new peer out of the free blocks that a silent node may have claimed unheard, in that node's name.
+
+        An idle node is silent for long too. Only the peer knows whether that node has answered its start.
+        """
+        arbitration = self._arbitration
+        claims = []
+        for index in indices:
+            is_free = self._table.state(index) in (BlockState.FREE, BlockState.TENTATIVE)
+            if not is_free or not self._context.pool.has_block(index):
+                continue
+            sharer = arbitration.silent_sharer(index, peer, now)
+            if sharer is not None and arbitration.is_relay_for(index, peer, now):
+                closed_s = math.ceil(min(MAX_TIMEOUT_S, arbitration.arbitrates_until(sharer, index) - now))
+                claims.append(HeardClaim(index, closed_s, POSSIBLE_OWNER_ID, sharer.address))
+        send_claims(self._context, peer, claims)
 
     def _must_relay(self, peer: Peer, block: Block, now: float) -> bool:
         """Return whether this node is responsible for relaying an address block's claim to a peer."""
