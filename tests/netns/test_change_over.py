@@ -34,6 +34,7 @@ dhcp-option=option:router,{ROUTER}
 """
 RELAYED = "10.9.0.77"
 STOP = "pid=$(cat /run/dnsmasq.pid); kill $pid; tail --pid=$pid -s 0.1 -f /dev/null"
+SYSTEMCTL = '#!/bin/sh\necho "$*" >>/run/calls\n'  # a stand-in, for which every unit is active and enabled
 
 
 @pytest.fixture
@@ -145,6 +146,16 @@ def test_an_old_server_in_a_network_that_nobody_has_named_stops_the_switch(switc
         assert new.json(f"{INIT} /run/new.toml -c eth0")["import"]["interfaces"] == ["eth0"]
         assert list(new.json("ddhcpctl status")["client_interfaces"]) == ["eth0"]
         assert switch.lease(new_clients(1))
+
+
+def test_a_service_that_has_further_subnets_is_not_stopped(first: Host) -> None:
+    first.write("/etc/dnsmasq.conf", f"{DNSMASQ}port=0\n")  # DNS would be a reason of its own to keep dnsmasq
+    first.write("/run/bin/systemctl", SYSTEMCTL)
+    first.run("chmod +x /run/bin/systemctl; mkdir -p /run/systemd/system")
+    first.run("ddhcp-import -o /run/new.toml /etc/dnsmasq.conf --network 192.168.1.0/24")
+    refused = first.run(f"PATH=/run/bin:$PATH {INIT} /run/new.toml --yes", status=2).stderr
+    assert not {"stop dnsmasq", "disable dnsmasq"} & set(first.run("cat /run/calls").stdout.splitlines())
+    assert "leases nothing in 10.9.0.0/24" in refused
 
 
 def test_one_subnet_moves_and_dnsmasq_keeps_the_other(switch: Switch, first: Host, tmp_path: Path) -> None:

@@ -56,6 +56,7 @@ class Result:
             "more_notes": model.more_notes,
             "subnets": [str(each.network) for each in policy.subnets],
             "subnets6": self._subnets6(),
+            "leasing_subnets": [*self._leasing_subnets4(), *self._subnets6()],
             "interfaces": self.server.interfaces,
             "further_interfaces": self.server.further,
             "next_steps": [{"text": step, "lines": lines} for step, lines in model.next_steps.items()],
@@ -96,6 +97,15 @@ class Result:
             yield f"  ddhcp-import -o {self.output} {' '.join(files)}"
         elif self.is_converted:
             yield f"\nTo switch over, pass the old server's files and {self.output} to: ddhcp init --from"
+
+    def _leasing_subnets4(self) -> Iterator[str]:
+        """Yield the IPv4 networks with a range or a reservation. Other subnets may exist only to keep ddhcp out."""
+        policy = self.config.policy
+        class_ranges = [span for each in policy.classes for span in each.ranges]
+        for subnet in policy.subnets:
+            has_range = subnet.is_dynamic or any(span.first in subnet.network for span in class_ranges)
+            if has_range or policy.hosts.count(*subnet.network.span):
+                yield str(subnet.network)
 
     def _subnets6(self) -> list[str]:
         """Return the configured IPv6 networks. A subnet that takes its prefix from an interface appears as written."""

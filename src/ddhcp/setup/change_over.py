@@ -229,9 +229,15 @@ class ChangeOver:
             dialogue.warn("found no active leases, so devices may change their addresses. Name the lease file too.")
         if skipped := self.result["skipped_leases"]:
             dialogue.warn(f"leaving out {counted(skipped, 'lease')} outside the configured subnets.")
+        if left_out := self._files.left_out:
+            dialogue.warn(
+                f"ddhcp leases nothing in {listed(left_out)}, so this command stops no service. If clients there need "
+                "the old server, remove only the moved subnets from that server, even if the steps above name more. "
+                "Otherwise stop and disable that server yourself."
+            )
         dialogue.say(f"Ready to take over {counted(expected, 'active lease')}.")
-        # The operator must act if the old server is on another machine, or also provides a service such as DNS.
-        may_stop = not self._files.is_elsewhere and not self.result["other_services"]
+        # The operator must act if the old server is on another machine, or keeps subnets or a service such as DNS.
+        may_stop = not self._files.is_elsewhere and not left_out and not self.result["other_services"]
         units = units_reading(self._files.paths) if may_stop else []
         if units:
             self._stop(units)
@@ -261,13 +267,14 @@ class ChangeOver:
         dialogue = self._dialogue
         if dialogue.is_interactive:
             self._has_asked_to_stop = True
+            where = " in the moved subnets" if self._files.left_out else ""
             dialogue.say(
-                "Now switch off the old server's DHCP, also for the next boot. If you copied its leases to "
+                f"Now switch off the old server's DHCP{where}, also for the next boot. If you copied its leases to "
                 "this machine, copy them again."
             )
             if services := self.result["other_services"]:
                 dialogue.say(f"Follow the steps above, so that the old server keeps {', '.join(services)}.")
-            dialogue.confirm("Is the old server's DHCP off?")
+            dialogue.confirm(f"Is the old server's DHCP off{where}?")
         self._wait_until_no_signs(lambda: signs_here(self._interfaces) or self._signs_elsewhere())
 
     def _signs_elsewhere(self) -> list[str]:

@@ -11,6 +11,7 @@ import json
 import os
 import shutil
 from importlib.util import find_spec
+from ipaddress import ip_network
 from pathlib import Path
 
 from ..console.errors import StartError
@@ -21,7 +22,9 @@ from ..settings.loader import MAX_FILE_BYTES
 from .instance import Instance, run_program, write_file
 
 # The keys of the importer's result that describe the configuration in use.
-_OF_CONFIGURATION = ("capture", "subnets", "subnets6", "reservations", "classes", "interfaces", "further_interfaces")
+_OF_CONFIGURATION = (
+    "capture", "subnets", "subnets6", "leasing_subnets", "reservations", "classes", "interfaces", "further_interfaces",
+)  # fmt: skip
 
 
 def is_own_configuration(path: Path) -> bool:
@@ -32,11 +35,18 @@ def is_own_configuration(path: Path) -> bool:
         return b"[dns]" not in file.read(MAX_FILE_BYTES)
 
 
+def _left_out(old: list[str], new: list[str]) -> list[str]:
+    """Return the networks of ``old`` that overlap none of ``new``, so that a resized subnet counts as taken over."""
+    taken = {each: ip_network(each) for each in new}
+    return [each for each in old if each not in taken and not any(map(ip_network(each).overlaps, taken.values()))]
+
+
 class OldFiles:
     """The old server's files, in ``paths``.
 
     The operator may also name a file that ``ddhcp-import`` has ``converted`` before, perhaps with edits. That file is
-    then used in place of a new conversion. ``is_elsewhere``: the old server is another machine.
+    then used in place of a new conversion, and ``left_out`` lists the old server's subnets in which that file leases
+    nothing. ``is_elsewhere``: the old server is another machine.
     """
 
     def __init__(self, options: argparse.Namespace, instance: Instance) -> None:
@@ -52,6 +62,7 @@ class OldFiles:
         self._instance = instance
         self.converted = next(filter(is_own_configuration, paths), None)
         self.paths = [each for each in paths if each != self.converted]
+        self.left_out: list[str] = []
         self.is_elsewhere = bool(options.address)
         if self.converted is not None:
             load(self.converted)  # fails early, with a clear message, if the file is no valid configuration
@@ -72,6 +83,7 @@ class OldFiles:
             # The importer has overwritten the operator's file with a new conversion. Put it back, and describe that.
             write_file(self._instance.config, edited_text)
             of_converted = self._import("--keep-config", "--dry-run")
+            self.left_out = _left_out(result["leasing_subnets"], of_converted["leasing_subnets"])
             result |= {key: of_converted[key] for key in _OF_CONFIGURATION}
         if result["capture"]:  # with a packet capture among its files, the importer would import no leases
             self.paths = [each for each in self.paths if str(each) not in result["capture"]["files"]]
