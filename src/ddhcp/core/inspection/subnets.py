@@ -84,10 +84,11 @@ class SubnetInspection(Component):
         plan = self._leases.plan
         return any(map(plan.size_of, plan.scopes_of(subnet)))
 
-    def usage(self, now: float) -> dict[ScopeNumber, Room]:
-        """Count the total, used and free addresses of each subnet. A removed one is left out once it is unused."""
+    def usage(self, now: float, at: Address | None = None) -> dict[ScopeNumber, Room]:
+        """Count the addresses of each subnet, or of the subnet of ``at``. A removed one is left out once unused."""
         plan = self._leases.plan
-        rooms = {scope: self.room.count(plan.scopes_of(scope), now) for scope in plan.subnet_scopes()}
+        scopes = [each for each in plan.subnet_scopes() if at is None or plan.network_of(each) == self.network_at(at)]
+        rooms = {scope: self.room.count(plan.scopes_of(scope), now) for scope in scopes}
         return {scope: room for scope, room in rooms.items() if room.used or not self.reach.is_abandoned(scope)}
 
     def views(self, now: float, at: Address | None = None) -> list[SubnetView]:
@@ -97,9 +98,8 @@ class SubnetInspection(Component):
         for first, last, network in plan.network_spans():
             reserved[network] += self._context.config.policy.hosts.count(first, last)
         reaches = {reach.number: reach for reach in self.reach.subnets4()}
-        usage = self.usage(now)
-        scopes = [scope for scope in usage if at is None or plan.network_of(scope) == self.network_at(at)]
-        scopes.sort(key=lambda scope: plan.network_of(scope).prefix)
+        usage = self.usage(now, at)
+        scopes = sorted(usage, key=lambda scope: plan.network_of(scope).prefix)
         return [self._view(scope, reaches[scope], usage[scope], reserved[scope]) for scope in scopes]
 
     def _view(self, scope: ScopeNumber, reach: SubnetReach, usage: Room, reservations: int) -> SubnetView:
