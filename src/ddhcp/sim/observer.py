@@ -31,7 +31,6 @@ from ..swarm import (
     DecodeError,
     Extension,
     decode,
-    is_sealed,
     read_extension,
     unverified_content,
 )
@@ -162,7 +161,7 @@ class Observer:
         self.trace.add(number, data)
         for on_sent in self.on_sent:
             on_sent(number, data, receiver)
-        data = unsealed(data)
+        data = unverified_content(data)
         command = _command_of(data)
         name = _COMMAND_NAMES.get(command) or f"EXTENSION-{command}"
         self.sent[name] = self.sent.get(name, 0) + 1
@@ -185,7 +184,7 @@ class Observer:
 
     def swarm_lost(self, number: int, data: bytes, rate: float) -> None:
         """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
-        data = unsealed(data)
+        data = unverified_content(data)
         if data[_SWARM_NAME] == self._swarm and _command_of(data) == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate, was_sent=False)
 
@@ -297,11 +296,6 @@ class Observer:
         if record is None:
             return [f"block {index}: never claimed"]
         return [f"block {index}: {at:.1f} n{number} claims {timeout_s} s" for at, number, timeout_s in record.history]
-
-
-def unsealed(data: bytes) -> bytes:
-    """Return a datagram as a node without a key would have sent it."""
-    return unverified_content(data) if is_sealed(data) else data
 
 
 def _command_of(data: bytes) -> int:

@@ -156,8 +156,8 @@ def is_sealed(data: bytes) -> bool:
 
 
 def unverified_content(data: bytes) -> bytes:
-    """Return the datagram within an authentication envelope, without verifying it. For diagnosis only."""
-    return data[:_COMMAND_AT] + data[_INNER_AT:]
+    """Return a datagram without its authentication envelope, if any. Verifies nothing, so for diagnosis only."""
+    return data[:_COMMAND_AT] + data[_INNER_AT:] if is_sealed(data) else data
 
 
 def key_id_of(data: bytes) -> bytes:

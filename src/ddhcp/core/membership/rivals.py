@@ -219,7 +219,7 @@ class Rivals(Component):
     def _announces_leases(self, data: bytes) -> bool:
         """Return whether a rejected datagram claims a block that may have leases."""
         try:
-            _, message = decode(unverified_content(data) if is_sealed(data) else data)
+            _, message = decode(unverified_content(data))
         except DecodeError:
             return False
         if not isinstance(message, UpdateClaim):

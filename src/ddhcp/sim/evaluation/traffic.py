@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from ...swarm import constants
+from ...swarm import constants, unverified_content
 from ...swarm.identity import is_enveloped, open_envelope
-from ..observer import unsealed
 
 FRAME_OVERHEAD = 62  # the Ethernet, IPv6 and UDP headers
 MULTICAST = " multicast"  # follows the name of a message type
@@ -64,7 +63,7 @@ def _type_of(data: bytes) -> str:
         return "group test"  # real daemons check with an empty datagram whether multicasts arrive
     if is_enveloped(data):
         data = open_envelope(data)[0]
-    command = unsealed(data)[_COMMAND_AT]
+    command = unverified_content(data)[_COMMAND_AT]
     return _NAMES.get(command % constants.WIDE, f"command {command}")
 
 
