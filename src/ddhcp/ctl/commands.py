@@ -69,17 +69,17 @@ def _run_online(options: argparse.Namespace) -> Printed | None:
 
 
 def status(daemon: Daemon, options: argparse.Namespace) -> Printed:
-    from . import views
+    from . import views_status
 
     try:
         reply = daemon.status()
     except UnsupportedByClassic:
         table = daemon.classic_blocks()
-        show(options, lambda: views.classic_status(table))
+        show(options, lambda: views_status.classic_status(table))
         return table
     has_few_subnets = "addresses" in reply and reply["addresses"]["subnets"] <= STATUS_SUBNETS
     is_brief = sys.stdout.isatty() and not options.verbose and "devices" in reply
-    render = views.brief_status if is_brief else views.status
+    render = views_status.brief_status if is_brief else views_status.status
     show(options, lambda: render(reply, daemon.ask(commands.SUBNETS)["subnets"] if has_few_subnets else ()))
     return reply
 

@@ -1,8 +1,8 @@
 """Render the daemon's replies as tables and text, with one public function for each subcommand's output.
 
 ``control_protocol/replies.py`` describes the fields. Older daemons lack some, which is why many are read with ``get``.
-A *finding* is a fault that the status reports; the JSON calls findings ``problems``. A *partner* is a server that
-serves the same clients and stores their leases too. A *block* is a run of pool addresses that one server owns.
+A *finding* is a fault that the status reports; the JSON calls findings ``problems``. A *block* is a run of pool
+addresses that one server owns. ``views_status.py`` renders the status.
 """
 
 from __future__ import annotations
@@ -11,10 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
-from ..console.durations import at_most, expiry
+from ..console.durations import expiry
 from ..control_protocol.client_ids import PREFIX, device_of
-from ..control_protocol.lease_counts import count_leases
-from .change_report import summary
 from .daemon_client import Object
 from .formatting import (
     Group,
@@ -35,225 +33,27 @@ from .pool_map import PoolMap
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-Rows = Iterator[tuple[str, str]]  # of the status: a name and its text
 _INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
 HEALTH_STYLES = {"ok": "bold green", "warning": "bold yellow", "failing": "bold red"}
 REDUNDANCY_STYLES = {"redundant": "green", "mesh": "green", "single": "yellow", "none": "red"}
-_REDUNDANCY_WORDS = {"single": "with one server", "none": "without a server"}
+REDUNDANCY_WORDS = {"single": "with one server", "none": "without a server"}
 STATE_STYLES = {"leased": "green", "ours": "green", "offered": "yellow", "tentative": "yellow", "claiming": "yellow"}
 OUTCOME_STYLES = {"granted": "green", "offered": "green", "refused": "red", "ignored": "red", "waiting": "yellow"}
 _NODE_STYLES = {"missing": "yellow", "gone": "dim"}
 LEVEL_STYLES = {"warning": "yellow", "error": "red", "critical": "red"}
 
 
-def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
-    """Render names and values in two columns."""
-    result = table("", "")
-    result.show_header = False
-    for name, value in rows:
-        result.add_row(text(name, "dim"), value)
-    return result
-
-
-def status(reply: replies.Status, subnets: Sequence[replies.Subnet] = ()) -> RenderableType:
-    """Render the whole status, as scripts read it: servers, subnets and leases first, and the protocol last."""
-    rows = [*_server_rows(reply), *_subnet_rows(reply, subnets), *_lease_rows(reply), ("", ""), *_detail_rows(reply)]
-    if mesh := reply.get("mesh"):
-        rows.insert(0, ("mesh", mesh["text"]))
-    if "devices" in reply:
-        rows.insert(0, ("devices", reply["devices"]["text"]))
-    return Group(_status_table(reply, rows), *problem_lines(reply["problems"]))
-
-
-def brief_status(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> RenderableType:
-    """Render the status for a person: what devices get, one entry for each cause, and then servers and subnets."""
-    devices = reply["devices"]
-    lines: list[RenderableType] = [text(devices["text"], HEALTH_STYLES.get(devices["level"], ""))]
-    if mesh := reply.get("mesh"):
-        lines.append(_nodes_heard(mesh))
-    lines.append(Text(""))
-    for entry in reply["attention"]:
-        lines.append(text(f"{entry['level']}: {entry['title']}", HEALTH_STYLES.get(entry["level"], "")))
-        lines += map(text, entry["text"].splitlines())
-        if titles := dict.fromkeys(each["title"] for each in entry["consequences"]):
-            lines.append(text(f"Same cause (see --verbose): {'; '.join(titles)}.", "dim"))
-        lines.append(Text(""))
-    failover = reply["failover"]
-    rows = [("failover", f"{failover['headline']}. {failover['text']}")]
-    # A row without a name explains a partner's state, and "missing" names a mesh node. Both stand above already.
-    rows += [(name, value) for name, value in _server_rows(reply) if name and not (mesh and name == "missing")]
-    if not is_ipv6_only(reply):
-        rows += _titled("subnets", list(map(_brief_usage, subnets)) or [_pool(reply)])
-    leased4, leased6 = count_leases(reply)
-    leased = f"{count(leased4)} IPv4, {count(leased6)} IPv6" if reply["ipv6"] else count(leased4)
-    partners = sum(peer["partner"] for peer in _replica_peers(reply))
-    # In a mesh, each server has clients of its own. So it has no partners, but other servers keep copies of its leases.
-    is_mesh = not partners and (bool(mesh) or any(peer["state"] == "up" for peer in _replica_peers(reply)))
-    rows.append(("leases", f"{leased} in this server's blocks" if is_mesh else leased))
-    rows += _detail_rows(reply) if is_mesh and not mesh else [("config", summary(reply["config"]))]
-    return Group(*lines, _status_table(reply, rows))
-
-
-def _nodes_heard(mesh: replies.Mesh) -> Text:
+def nodes_heard(mesh: replies.Mesh) -> Text:
     return text(mesh["text"], HEALTH_STYLES["warning" if mesh["missing"] else "ok"])
 
 
-def _status_table(reply: replies.Status, rows: Iterable[tuple[str, str]]) -> RenderableType:
-    health = Text(reply["health"], HEALTH_STYLES.get(reply["health"], ""))
-    return pairs([("health", health), *((name, text(value)) for name, value in rows)])
-
-
-def _server_rows(reply: replies.Status) -> Rows:
-    if name_and_address := " at ".join(filter(None, (reply.get("name"), reply.get("client_address")))):
-        yield "server", name_and_address
-    state = "stopping" if reply["stopping"] else _startup_state(reply) or "serving"
-    yield "state", f"{state}, up {duration(reply['uptime_s'])}, ddhcp {_software(reply)}"
-    for peer in _replica_peers(reply):
-        if peer["partner"] or peer["state"] != "up":
-            yield from _partner_rows(peer, is_muted=peer["partner"] and reply["store_error"] is not None)
-    if stop := reply.get("stop"):
-        yield "to stop", f"{'safe' if stop['safe'] else 'not safe'}. {stop['reason']}"
-
-
-def _replica_peers(reply: replies.Status) -> list[replies.ReplicaPeer]:
-    """Return the partners, and the other servers with which this server shares copies of leases."""
-    return reply["redundancy"]["peers"] if "redundancy" in reply else []
-
-
-def _partner_rows(peer: replies.ReplicaPeer, *, is_muted: bool) -> Rows:
-    """Describe another server's state, and what the state means for clients.
-
-    ``is_muted``: this server cannot write to its disk, and so sends nothing to its partners. A sound partner then seems
-    unreachable, so its state is not shown.
-    """
-    address = peer.get("client_address") or peer.get("reached_at", peer["address"])
-    label = " at ".join(filter(None, (peer["name"], address)))
-    if is_muted:
-        yield "partner", f"{label}: last heard {duration(peer['silent_s'])} ago"
-        yield "", peer.get("meaning", "")
-        return
-    silence = "" if peer["state"] == "up" else f", silent for {duration(peer['silent_s'])}"
-    is_unreached = peer["state"] == "up" and peer.get("phase") == "unconfirmed"
-    state = "not reached yet" if is_unreached else peer["state"]
-    yield "partner" if peer["partner"] else "missing", f"{label}: {state}{silence}"
-    if peer.get("phase", "normal") != "normal":
-        ends = f" {peer['at_end']} in {duration(peer['ends_s'])}." if peer["ends_s"] else ""
-        yield "", f"{peer['phase']}: {peer['meaning']}{ends}"
-
-
-def _subnet_rows(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> Rows:
-    """Count the subnets by their redundancy, and then give the usage of each."""
-    counts = reply.get("subnet_redundancy", {}).items()
-    has_partners = any(peer["partner"] for peer in _replica_peers(reply))
-    words = _REDUNDANCY_WORDS | ({"unproven": "served by the mesh"} if reply.get("mesh") and not has_partners else {})
-    states = ", ".join(f"{count(number)} {words.get(state, state)}" for state, number in counts if number)
-    # A subnet is "unproven" while nothing has shown that its clients can reach a second server.
-    lacks_only_evidence = dict(counts).get("unproven") and not reply.get("subnets_lacking_redundancy")
-    if lacks_only_evidence and has_partners:
-        states += " (until a client asks, or `ddhcpctl check`)"
-    yield from _titled("subnets", filter(None, (states, *map(_usage_line, subnets))))
-
-
-def _usage_line(subnet: replies.Subnet) -> str:
-    name = _subnet_name(subnet["network"], subnet["name"])
-    return f"{name}: {count(subnet['used'])} used, {count(subnet['free'])} free"
-
-
-def _brief_usage(subnet: replies.Subnet) -> str:
-    """Like :func:`_usage_line`, but a subnet without dynamic addresses does not look full."""
-    if subnet["size"]:
-        return _usage_line(subnet)
-    name = _subnet_name(subnet["network"], subnet["name"])
-    return f"{name}: reservations only, {count(subnet['reservations'])} reserved"
-
-
-def _titled(title: str, lines: Iterable[str]) -> Rows:
-    """Return status rows of which only the first has a name."""
-    for number, line in enumerate(lines):
-        yield "" if number else title, line
-
-
-def _subnet_name(network: str, name: str | None) -> str:
+def subnet_name(network: str, name: str | None) -> str:
     return network if name in (None, "", network) else f"{network} {name}"
-
-
-def _lease_rows(reply: replies.Status) -> Rows:
-    leases = reply["leases"]
-    leased4, leased6 = count_leases(reply)
-    if not is_ipv6_only(reply):
-        waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
-        here = f"{count(leases['offered'])} offered, {count(leases['free'])} free on this server, {waiting} waiting"
-        yield "pool", _pool(reply)
-        yield "leases", f"{count(leased4)} leased, {here}"
-    if ipv6 := reply.get("ipv6"):
-        from . import views6
-
-        yield from views6.status(ipv6, leased6)
-    if redundancy := reply.get("redundancy"):
-        yield "copies", _replicas(redundancy)
-        if redundancy["lease_cap_s"]:
-            yield "lease cap", f"{duration(redundancy['lease_cap_s'])} while classic or older servers are present"
-
-
-def _replicas(redundancy: replies.Redundancy) -> str:
-    """Say how many leases this server stores, and how many of them lack a copy on another server."""
-    if not redundancy["peers"]:
-        return "none on other servers"
-    leases = redundancy["leases"] + redundancy.get("leases6", 0)
-    lacking = redundancy["unreplicated"] + redundancy.get("unreplicated6", 0)
-    stored = "1 lease stored" if leases == 1 else f"{count(leases)} leases stored"
-    if not lacking:
-        return f"{stored}, no copy is missing" if leases else stored
-    if any(peer["state"] == "up" for peer in redundancy["peers"]):  # then the leases may have a copy, but too few
-        return f"{stored}, {count(lacking)} on fewer servers than intended"
-    return f"{stored}, {count(lacking)} on no other reachable server"
-
-
-def _detail_rows(reply: replies.Status) -> Rows:
-    if "config" in reply:
-        key = reply["key"]
-        yield "config", summary(reply["config"])
-        yield "key", f"{key['id']}, {key['mode']} mode" if key else "none: other servers are not authenticated"
-    yield "store", reply["store"]
-    clients = ", ".join(reply["client_interfaces"]) or "none"
-    yield "links", f"server {reply['server_interface']} ({reply['server_link']}), clients {clients}"
-    yield "ID", " ".join(filter(None, (reply.get("name"), reply["node_id"], "at", safe(reply["address"]))))
-    peers = reply["peers"]
-    blocks = reply["blocks"]
-    others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
-    unclear = f", {others} unidentified" if others > 0 else ""
-    known = "1 server" if peers["known"] == 1 else f"{count(peers['known'])} servers"
-    yield "others", f"{known} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}"
-    if registry := reply.get("registry"):
-        state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
-        yield "registry", f"{state}; registration valid for {duration(registry['left_s'])}"
-    if not is_ipv6_only(reply):
-        yield (
-            "blocks",
-            f"{count(blocks['ours'])} ours, {count(blocks['claimed'])} of others, {count(blocks['free'])} free",
-        )
-    # A server owns a block only for as long as its last announcement, the claim, is valid.
-    if reply["promise_margin_s"] is not None:
-        yield "claims", f"valid for at least another {duration(reply['promise_margin_s'])}"
 
 
 def is_ipv6_only(status: replies.Status) -> bool:
     """Return whether a node has only IPv6 subnets, so that its IPv4 pool is a placeholder."""
     return bool(status.get("ipv6")) and not status["addresses"]["subnets"]
-
-
-def _startup_state(reply: replies.Status) -> str:
-    """Describe what the node waits for before it can serve clients; empty if nothing."""
-    waits = reply.get("waits")
-    if not waits:
-        return "learning existing claims" if reply["learning"] else ""
-    what = "learning existing claims" if waits["reason"] == "learning" else "claiming its first addresses"
-    return f"{what}, for another {at_most(waits['seconds'])}"
-
-
-def _software(reply: replies.Status) -> str:
-    """Format the daemon's version and build type."""
-    return ", ".join(filter(None, (reply.get("version"), reply.get("build"))))
 
 
 def problem_lines(problems: Iterable[replies.Problem]) -> list[RenderableType]:
@@ -265,21 +65,6 @@ def problem_lines(problems: Iterable[replies.Problem]) -> list[RenderableType]:
         line.append(safe(problem["text"]))
         lines.append(line)
     return lines
-
-
-def classic_status(reply: Object) -> RenderableType:
-    """Render a classic (ddhcpd) daemon's status from its address block table."""
-    own_id = str(reply.get("node_id", "")).lower()
-    ours = [row for row in reply["blocks"] if row["state_name"] == "ours"]
-    others = {row["owner"] for row in reply["blocks"] if row["state_name"] == "claimed"} - {own_id}
-    rows: list[tuple[str, RenderableType]] = [
-        ("node", text(own_id or "-")),
-        ("pool", text(f"{reply.get('network')}, {reply.get('block_count')} blocks of {reply.get('block_size')}")),
-        ("blocks", text(f"{len(ours)} ours, {reply.get('blocks_in_use', len(reply['blocks']))} in use")),
-        ("leases", text(f"{sum(row['leased'] or 0 for row in ours)} leased in our blocks")),
-        ("others", text(f"{len(others)} node ids own blocks")),
-    ]
-    return Group(pairs(rows), Text("\nA classic daemon does not report its health, links, store and partners.", "dim"))
 
 
 def pool_map(reply: replies.Map, network: str, block_size: int) -> RenderableType:
@@ -406,7 +191,7 @@ def subnets(rows: Sequence[replies.Subnet], rows6: Sequence[replies.Subnet6] = (
     numbers = ("used", "free", "full", "reserved", "lease")
     result = table("subnet", *numbers, "servers", right=numbers)
     for row in (*rows, *rows6):
-        name = _subnet_name(row["network"], row["name"])
+        name = subnet_name(row["network"], row["name"])
         lease = "infinite" if row["lease_time_s"] == _INFINITE_S else duration(row["lease_time_s"])
         cells = (name, *_usage(row), row["reservations"], lease, _servers(row))
         result.add_row(*(text(count(cell)) for cell in cells))
@@ -444,7 +229,7 @@ def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[Renderab
             groups.setdefault((redundancy_state(redundancy), redundancy["text"]), []).append(row["network"])
     for number, ((state, cause), networks) in enumerate(groups.items()):
         line = Text("" if number else "\n")
-        line.append(f"{safe(_REDUNDANCY_WORDS.get(state, state))}: ", REDUNDANCY_STYLES.get(state, ""))
+        line.append(f"{safe(REDUNDANCY_WORDS.get(state, state))}: ", REDUNDANCY_STYLES.get(state, ""))
         line.append(safe(f"{_abbreviate(networks)}. {cause}".rstrip()))
         yield line
 
@@ -452,18 +237,6 @@ def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[Renderab
 def _usage(row: replies.Usage) -> tuple[int, int, str | None]:
     """Return the cells "used", "free" and "full"."""
     return row["used"], row["free"], f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
-
-
-def _pool(reply: replies.Status) -> str:
-    pool = reply["pool"]
-    usage = reply.get("addresses")
-    if usage is None:  # a daemon before version 0.3
-        blocks = f"{count(pool['blocks'])} blocks of {pool['block_size']}"
-        return f"{pool['network']}, {count(pool['addresses'])} addresses in {blocks}"
-    where = "1 subnet" if usage["subnets"] == 1 else f"{count(usage['subnets'])} subnets"
-    return (
-        f"{count(usage['size'])} addresses in {where}: {count(usage['used'])} used, {count(usage['free'])} free in all"
-    )
 
 
 def peers(rows: Sequence[replies.Peer]) -> RenderableType:
@@ -498,7 +271,7 @@ def nodes(rows: Sequence[replies.MeshNode], status: replies.Status) -> Renderabl
         cells = (row["name"] or row["address"], row["state"], *figures, row["software"], loss, row["address"])
         result.add_row(*map(text, cells[:shown]), style=_NODE_STYLES.get(row["state"], ""))
     mesh = status.get("mesh")
-    return Group(result if rows else Text("No node matches.", "dim"), *([Text(""), _nodes_heard(mesh)] if mesh else []))
+    return Group(result if rows else Text("No node matches.", "dim"), *([Text(""), nodes_heard(mesh)] if mesh else []))
 
 
 def _percent(share: float | None) -> str | None:

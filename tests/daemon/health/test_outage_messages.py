@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import dotted
-from ddhcp.ctl import views
+from ddhcp.ctl import views_status
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.runtime.deferred import Deferred
 from support.api_host import Host, configure, problems
@@ -17,7 +17,7 @@ from support.virtual_mesh import MESH, VirtualMesh
 
 
 def shown(status, capsys):
-    console().print(views.status(status))
+    console().print(views_status.status(status))
     return " ".join(capsys.readouterr().out.split())
 
 

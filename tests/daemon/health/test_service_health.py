@@ -13,7 +13,7 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.inspection.service import RECENT_S
 from ddhcp.core.policy import Network, Policy, Profile, Subnet
-from ddhcp.ctl import views
+from ddhcp.ctl import views, views_status
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.http.app import _readiness
 from ddhcp.dhcp import constants as c
@@ -87,7 +87,7 @@ def test_the_status_does_not_deny_the_replica_that_is_left(capsys):
     lan = VirtualLan(3)
     lan.arrive(10)
     lan.kill(2)
-    console().print(views.status(Host(lan, 0).ask("status")))
+    console().print(views_status.status(Host(lan, 0).ask("status")))
     assert "10 leases stored, 10 on fewer servers than intended" in capsys.readouterr().out
 
 

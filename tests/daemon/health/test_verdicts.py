@@ -14,7 +14,7 @@ import pytest
 
 from ddhcp.core import Node, Pool, dotted
 from ddhcp.core import events as e
-from ddhcp.ctl import views
+from ddhcp.ctl import views_status
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.alerts import service as alert_service
 from ddhcp.daemon.cluster import mesh_nodes
@@ -162,7 +162,7 @@ def wait_in(status, link):
 
 def on_a_terminal(status, subnets=()):
     with contextlib.redirect_stdout(io.StringIO()) as printed:
-        console().print(views.brief_status(status, subnets))
+        console().print(views_status.brief_status(status, subnets))
     return " ".join(printed.getvalue().split())
 
 
