@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ddhcp.core import Pool
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S
 from ddhcp.dhcp import constants as c
-from support.virtual_lan import FIRST_SERVER
+from support.virtual_lan import FIRST_SERVER, VirtualLan
 
 POOL = Pool(0x0A000080, 26, 16)
 SIZE = 62
 LEAD_S = DEFAULT_LEAD_TIME_S
 LONG_S = 3 * 3600
 KEPT = 8  # free addresses, by a server that stops
+either = pytest.mark.parametrize(("a", "b"), [(0, 1), (1, 0)])
+
+
+def pair(count, **settings):
+    lan = VirtualLan(**settings)
+    clients = lan.arrive(count)
+    assert len(clients) == count
+    lan.run_for(20)
+    return lan, clients
 
 
 def health(lan, number):
