@@ -203,12 +203,13 @@ class SqliteStore:
 
     def _replenish(self) -> bool:
         """Check the free pages. Returns False after an error, which may leave a transaction open."""
-        self._rows_until_check = free_pages.ROWS_PER_CHECK
         try:
-            self.is_full = not free_pages.replenish(self._connection(), self.path)
+            self._rows_until_check = free_pages.replenish(self._connection(), self.path)
         except (sqlite3.Error, OSError):  # the next commit reports a lasting fault
+            self._rows_until_check = free_pages.ROWS_PER_CHECK
             self.is_full = disk_space.is_full(self.path)
             return False
+        self.is_full = self._rows_until_check == 0
         return True
 
     def _attempt(self, changes: Changes) -> None:
