@@ -232,7 +232,6 @@ class Node:
         if self._context.stopping:
             return
         self._context.stopping_since = now
-        self._context.awaits_replicas = False
         self._own_blocks.abandon(now)
         self._components.claims.on_stop()
         self._components.ack_gate.run(now)

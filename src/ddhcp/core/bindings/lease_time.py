@@ -244,7 +244,8 @@ class LeaseTimes(Component):
 
     def can_await_replica(self, address: Address) -> bool:
         """Return whether a replica of ``address`` is likely to store a lease before its client retransmits."""
-        if not self._context.awaits_replicas or not self._context.has_carrier:
+        # A stopping node has no time to wait, and on a slow disk the record would leave only after the wait.
+        if self._context.stopping or self._context.commit_s or not self._context.has_carrier:
             return False
         return not all(peer.is_unreachable for peer in self._replica_sets.at(address).peers)
 

@@ -55,7 +55,6 @@ class GivingWay(Component):
     def on_slowness(self, event: Slowness, now: float) -> None:
         """Note whether the machine is slow."""
         self._context.commit_s = event.commit_s
-        self._context.awaits_replicas = not event.commit_s and not self._context.stopping
         if event.is_slow == self._context.is_slow:
             return
         self._context.is_slow = event.is_slow

@@ -93,8 +93,6 @@ class Context:
         since a dead partner takes down the carrier of a direct cable.
     ``has_remote_peer``: a routed peer shares no client link with this node.
     ``can_commit``: writes to the lease store succeed, and this node has not given way because it ``is_slow``.
-    ``awaits_replicas``: an ACK may wait for replication. A stopping node has no time for that, and on a slow disk the
-        record would leave only after the wait.
     ``served``: the client links advertised in HELLO.
     ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: etcd's list of them is current.
@@ -130,7 +128,6 @@ class Context:
         self.longest_term_s = self.longest_grant_s = self.lease_time_s
         self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
-        self.awaits_replicas = True
         self.is_slow = False
         self.commit_s = 0  # how long a commit takes, while the disk is slow
         self.started_at = 0.0
