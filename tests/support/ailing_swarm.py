@@ -24,9 +24,10 @@ SMALL_POOL = NodeConfig(Pool(0x0A000080, 26, 4), lease_time_s=3600)
 
 
 class Machine:
-    """Runs one node as the daemon does. ``sync_s``: the time for a commit. ``loss``: on its cable, each way."""
+    """Runs one node as the daemon does. ``sync_s``: the time for a commit. ``loss``: on its cable."""
 
     incarnation = 0
+    lossy_ways = ("in", "out")
 
     def __init__(self, swarm, number):
         self.swarm, self.number = swarm, number
@@ -67,8 +68,8 @@ class Machine:
 
         self.swarm.after(seconds, run)
 
-    def loses(self):
-        return self.swarm.rng.random() < self.loss
+    def loses(self, way):
+        return self.swarm.rng.random() < self.loss and way in self.lossy_ways
 
     def receive(self, event):
         arrives_at = self.swarm.now + self.swarm.delay_s
@@ -77,7 +78,7 @@ class Machine:
             event.waited_s = self.swarm.now - arrives_at
             self.feed(event)
 
-        if not self.loses():
+        if not self.loses("in"):
             self.after(self.swarm.delay_s, read)
 
     def feed(self, event):
@@ -220,11 +221,11 @@ class AilingMesh(VirtualSwarm):
         event = e.SwarmReceived(data, self.addresses[sender], is_multicast)
         if self.has_sync_cable:
             self.after(self.delay_s, self.feed, receiver, event)
-        elif not self.machines[sender].loses():
+        elif not self.machines[sender].loses("out"):
             self.machines[receiver].receive(event)
 
     def _note_ack(self, message):
-        if not self.machines[self.answers[-1].node].loses():
+        if not self.machines[self.answers[-1].node].loses("out"):
             self.after(self.delay_s, self.devices[message.chaddr].hear, message)
 
     def after(self, seconds, action, *arguments):
@@ -268,6 +269,6 @@ class AilingLan(AilingMesh):
         return e.ClientLink("client0", FIRST_SERVER + number, 24, self.server_mac(number))
 
     def _on_beacon(self, effect):
-        if not self.machines[effect.source - FIRST_SERVER].loses():
+        if not self.machines[effect.source - FIRST_SERVER].loses("out"):
             beacon = e.DhcpReceived("client0", effect.payload, effect.source, effect.address)
             self.machines[effect.address - FIRST_SERVER].receive(beacon)

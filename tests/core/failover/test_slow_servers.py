@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from itertools import cycle
 
 import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.clients.admission.load_balancing import LAST_AFTER_LOSS
+from ddhcp.core.clients.admission.load_balancing import DEFER_S, LAST_AFTER_LOSS, SKIPS_AFTER_LOSS
 from ddhcp.core.state.lease import SELF
 from ddhcp.daemon.runtime.starvation import Starvation
+from ddhcp.dhcp import constants as c
 from support.ailing_swarm import AilingLan, AilingMesh
 from support.virtual_lan import FIRST_SERVER
 
@@ -22,6 +24,16 @@ FAULTS = {
     "long pauses": lambda machine: machine.starve(12, 0.1, 9999),
     "lossy cable": lambda machine: setattr(machine, "loss", 0.5),
 }
+
+
+class LargeLan(AilingLan):
+    """A pair in which either server has addresses for 300 devices."""
+
+    def __init__(self):
+        super().__init__(2, pool=Pool(0x0A000400, 22, 32), spare_leases=320)
+
+    def client_link(self, number):
+        return replace(super().client_link(number), prefix_len=16)
 
 
 def pair():
@@ -70,13 +82,23 @@ def miss_a_discover(lan, number):
     lan.run_for(3)
 
 
+def lose_an_offer(lan, number):
+    """Let devices come until one has missed the first offer of its preferred server, as on Wi-Fi."""
+    deliver = lan._note_ack
+    lan._note_ack = lambda reply: lan.answers[-1].node == number or deliver(reply)
+    assert any(lan.come(1, then_s=0)[0].waited_s > DEFER_S for _ in range(20))
+    del lan._note_ack
+
+
+@pytest.mark.parametrize("ways", ["in out", "out"])
 @pytest.mark.parametrize("has_sync_cable", [False, True])
 @pytest.mark.parametrize(("sick", "loss"), [(0, 0.5), (1, 0.5), (1, 0.8)])
-def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick, loss, has_sync_cable):
-    lan = AilingLan(2, pool=Pool(0x0A000080, 25, 4), spare_leases=56)
+def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick, loss, has_sync_cable, ways):
+    lan = LargeLan()
     lan.has_sync_cable = has_sync_cable
-    lan.machines[sick].loss = loss
-    lan.come(20, then_s=200)  # the server notices its loss, and remembers it through a quiet time
+    lan.machines[sick].loss, lan.machines[sick].lossy_ways = loss, ways.split()
+    # The server notices its loss, and remembers it through a quiet time. At 80%, only one device in six shows the loss.
+    lan.come(60 if loss > 0.5 else 20, then_s=200)
     assert longest_wait_s(lan.come(30, then_s=3)) < 3, "before any retransmission"
 
 
@@ -127,11 +149,34 @@ def test_a_device_starts_over_at_the_partner_if_its_server_dies_after_the_offer(
     assert 25 < device.waited_s < 33, "three REQUESTs, as for a lossy server at its worst"
 
 
-def test_a_server_that_missed_a_discover_offers_last_until_it_has_heard_many():
+@pytest.mark.slow
+@pytest.mark.parametrize("sick", [0, 1])
+@pytest.mark.parametrize("lose", [miss_a_discover, lose_an_offer])
+def test_one_lost_message_delays_few_devices_and_the_server_returns_by_itself(lose, sick):
+    lan = LargeLan()
+    lose(lan, sick)
+    devices = lan.come(LAST_AFTER_LOSS, then_s=2)
+    assert {device.lease.server_identifier - FIRST_SERVER for device in devices} == {1 - sick}
+    assert sum(device.waited_s > DEFER_S for device in devices) < len(devices) / SKIPS_AFTER_LOSS
+    lan.come(3 * SKIPS_AFTER_LOSS, then_s=2)
+    lan.answers.clear()
+    assert chosen_servers(lan) == {0, 1}
+    assert [answer.message.message_type for answer in lan.answers] == [c.OFFER, c.ACK] * 8
+
+
+def test_devices_that_collect_offers_for_a_second_make_neither_server_offer_last():
     lan = AilingLan(2)
-    miss_a_discover(lan, 0)
-    for _ in range(LAST_AFTER_LOSS // 8):
-        assert chosen_servers(lan) == {1}
+    lan._note_ack = lambda reply: lan.after(1, lan.devices[reply.chaddr].hear, reply)
+    for _ in range(3):
+        assert chosen_servers(lan) == {0, 1}
+
+
+@pytest.mark.parametrize("sick", [0, 1])
+def test_a_restart_after_the_repair_lets_a_server_offer_first_again(sick):
+    lan = AilingLan(2)
+    lose_an_offer(lan, sick)
+    lan.restart(sick)
+    lan.run_for(30)
     assert chosen_servers(lan) == {0, 1}
 
 

@@ -8,7 +8,8 @@ A relay agent may forward to only some of the servers, and no message says to wh
 partner that keeps missing a relay's clients, and now and then gives that partner another try.
 
 A client that accepts an offer depends on that server for its ACK. So a server *offers last*, even to its own clients,
-if it is slow or its link loses packets. A lost DISCOVER shows when the client's REQUEST selects a partner.
+if it is slow or its link loses packets. A lost DISCOVER or OFFER shows when the client's REQUEST selects a partner. The
+OFFER may have been lost on the client's Wi-Fi instead. That error costs little, as the partner stops waiting.
 
 A *peer* is any other node, and a *partner* is a peer that serves the same clients, for failover. Nodes list their
 client links in their HELLO messages, and so learn which peers share a link.
@@ -43,9 +44,11 @@ from ..subnets.client_policy import PolicyResolver
 
 # The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
 DEFER_S: Final = 0.7
+HEAD_START_S: Final = 0.5  # what is left of it after a probe; a client that selects sooner had both offers at once
 LAST_S: Final = 2 * DEFER_S  # the delay for offering last, since the other server may first wait for this one
-# A node offers last for so many DISCOVERs after a lost one. A timer would run out where new clients are rare.
-LAST_AFTER_LOSS: Final = 32
+# A node offers last for so many DISCOVERs after a loss. A timer would run out where new clients are rare.
+LAST_AFTER_LOSS: Final = 256
+SKIPS_AFTER_LOSS: Final = 16  # the selected server answers so many further clients of the preferred one at once
 RETRANSMITS_AFTER_S: Final = 2.0  # a client repeats a message no sooner; RFC 2131 4.1 says 3 to 5 s
 DELAY_PER_COMMIT: Final = 0.1  # among slow servers, each waits for this fraction of the time that its commits take
 MAX_DEFERRED: Final = 4096  # deferred DISCOVERs; any more are answered at once
@@ -62,9 +65,13 @@ _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
 @dataclass(slots=True)
 class _Misses:
-    """How many clients in a row a preferred server has left unanswered, counted from the time ``since``."""
+    """How many clients in a row a preferred server has left unanswered, counted from the time ``since``.
+
+    ``chaddr``: the last of those clients.
+    """
 
     count: int = 0
+    chaddr: bytes = b""
     since: float = -math.inf
 
     def forget_before(self, instant: float) -> None:
@@ -78,6 +85,7 @@ class _LinkPeer:
     """A peer that serves clients on the local ``links``, and has ``addresses`` on its own client links.
 
     ``compared``: this node's and the peer's hash of the options, as they were when last compared.
+    ``skips``: how many of ``SKIPS_AFTER_LOSS`` remain.
     """
 
     peer: Peer
@@ -85,6 +93,7 @@ class _LinkPeer:
     links: set[str] = field(default_factory=set)
     compared: tuple[bytes, bytes] = (b"", b"")
     misses: _Misses = field(default_factory=_Misses)
+    skips: int = 0
 
 
 class _DeferredMessage:
@@ -157,6 +166,7 @@ class LoadBalancer(Component):
                 return
             server = self._link_peers[peer.address] = _LinkPeer(peer, addresses)
             self._exclude(addresses)
+        server.skips = 0  # the peer may have just returned
         for link in self._policies.links.values():
             # The HELLO shows that the peer is on a client link only if it has arrived there: if that link is also the
             # server link, with whose MAC address the node id begins. on_server_selected() learns the other links.
@@ -235,9 +245,13 @@ class LoadBalancer(Component):
         """
         servers = [server.peer for server in self._link_peers.values() if exchange.link in server.links]
         for peer in self._preferred_over_self(servers, exchange.device, now):
-            misses = self._link_peers[peer.address].misses
+            server = self._link_peers[peer.address]
+            misses = server.misses
             misses.forget_before(peer.heard_at)  # any new message from the peer gives it a fresh start
-            if misses.count < MAX_MISSED:
+            if server.skips:
+                server.skips -= 1
+                _forgo_rapid_commit(exchange)
+            elif misses.count < MAX_MISSED:
                 return misses
         return None
 
@@ -292,7 +306,11 @@ class LoadBalancer(Component):
         return higher if len(higher) < 2 else _by_weight(higher, device)
 
     def on_self_selected(self, exchange: Exchange4, now: float) -> None:
-        """Stop offering last if a client accepts that offer: the partner is dead, full, or loses DISCOVERs too."""
+        """Stop waiting for another server if a client accepts a late offer: that server is dead, full or lossy."""
+        for server in self._link_peers.values():
+            if server.misses.chaddr and server.misses.chaddr == exchange.chaddr:
+                server.misses.chaddr = b""
+                server.skips = SKIPS_AFTER_LOSS
         if self._last_offers:
             latest = self._decisions.latest(exchange.chaddr)
             if latest is None or now < latest.at + RETRANSMITS_AFTER_S:  # a later REQUEST shows only further loss
@@ -306,21 +324,25 @@ class LoadBalancer(Component):
             waiting.misses.count = 0
         selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
-            if waiting is None and server.peer.partner_address and not self._has_heard(exchange, now):
+            if waiting is None and server.peer.partner_address and self._has_lost_message(exchange, now):
                 self._last_offers = LAST_AFTER_LOSS
             if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
             else:
                 server.links.add(exchange.link)
                 server.misses.count = 0
+                server.skips = 0
         if not selected:
             has_discovered = waiting is not None or self._awaits_offer(exchange, now)
             self._report_unknown(exchange, server_id, has_discovered)
 
-    def _has_heard(self, exchange: Exchange4, now: float) -> bool:
-        """Return whether this node has recently handled any message of the client, which may repeat its REQUEST."""
+    def _has_lost_message(self, exchange: Exchange4, now: float) -> bool:
+        """For a client that selects a partner, return whether its DISCOVER or this node's earlier OFFER was lost."""
         latest = self._decisions.latest(exchange.chaddr)
-        return (latest is not None and now <= latest.at + DISCOVERED_WITHIN_S) or self._awaits_offer(exchange, now)
+        if latest is None or now > latest.at + DISCOVERED_WITHIN_S:
+            return not self._awaits_offer(exchange, now)
+        had_head_start = latest.outcome == "offered" and now > latest.at + HEAD_START_S and not self._last_offers
+        return had_head_start and self.is_preferred(exchange.device, latest.address, now)
 
     def _awaits_offer(self, exchange: Exchange4, now: float) -> bool:
         """Return whether this node has recently handled a DISCOVER of the client."""
@@ -357,14 +379,19 @@ class LoadBalancer(Component):
         while self._deferred and (key := next(iter(self._deferred))) and self._deferred[key].until <= now:
             waiting = self._deferred.pop(key)
             waiting.misses.count += 1
-            # The preferred server may have used Rapid Commit unnoticed; avoid a second lease.
-            waiting.exchange.request.options.pop(c.OPT_RAPID_COMMIT, None)
+            waiting.misses.chaddr = waiting.exchange.chaddr
+            _forgo_rapid_commit(waiting.exchange)
             due.append(waiting.exchange)
         return due
 
     def deadline(self) -> float:
         """Return when the next deferred DISCOVER is due, infinity if there is none."""
         return next((waiting.until for waiting in self._deferred.values()), math.inf)
+
+
+def _forgo_rapid_commit(exchange: Exchange4) -> None:
+    """Avoid a second lease, since the preferred server may use Rapid Commit unnoticed."""
+    exchange.request.options.pop(c.OPT_RAPID_COMMIT, None)
 
 
 def _is_on(address: Address, link: ClientLink) -> bool:
