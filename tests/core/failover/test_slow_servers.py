@@ -10,7 +10,8 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.clients.admission.load_balancing import DEFER_S, LAST_AFTER_LOSS, SKIPS_AFTER_LOSS
+from ddhcp.core.clients.admission.last_offers import LAST_AFTER_LOSS
+from ddhcp.core.clients.admission.load_balancing import DEFER_S, SKIPS_AFTER_LOSS
 from ddhcp.core.state.lease import SELF
 from ddhcp.daemon.runtime.starvation import Starvation
 from ddhcp.dhcp import constants as c

@@ -8,8 +8,8 @@ A relay agent may forward to only some of the servers, and no message says to wh
 partner that keeps missing a relay's clients, and now and then gives that partner another try.
 
 A client that accepts an offer depends on that server for its ACK. So a server *offers last*, even to its own clients,
-if it is slow or its link loses packets. A lost DISCOVER or OFFER shows when the client's REQUEST selects a partner. The
-OFFER may have been lost on the client's Wi-Fi instead. That error costs little, as the partner stops waiting.
+if it is slow or its link loses packets. Its partner stops waiting for that server once a client has accepted a
+deferred offer.
 
 A *peer* is any other node, and a *partner* is a peer that serves the same clients, for failover. Nodes list their
 client links in their HELLO messages, and so learn which peers share a link.
@@ -41,15 +41,12 @@ from ...state.internal_events import OtherServerChosen, UnknownPartnerServes
 from ...state.lease import OFFERED
 from ..replies4 import Exchange4
 from ..subnets.client_policy import PolicyResolver
+from .last_offers import LastOffers
 
 # The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
 DEFER_S: Final = 0.7
-HEAD_START_S: Final = 0.5  # what is left of it after a probe; a client that selects sooner had both offers at once
 LAST_S: Final = 2 * DEFER_S  # the delay for offering last, since the other server may first wait for this one
-# A node offers last for so many DISCOVERs after a loss. A timer would run out where new clients are rare.
-LAST_AFTER_LOSS: Final = 256
 SKIPS_AFTER_LOSS: Final = 16  # the selected server answers so many further clients of the preferred one at once
-RETRANSMITS_AFTER_S: Final = 2.0  # a client repeats a message no sooner; RFC 2131 4.1 says 3 to 5 s
 DELAY_PER_COMMIT: Final = 0.1  # among slow servers, each waits for this fraction of the time that its commits take
 MAX_DEFERRED: Final = 4096  # deferred DISCOVERs; any more are answered at once
 MAX_ADDRESSES: Final = 1024  # addresses of other servers that are excluded from allocation
@@ -118,7 +115,7 @@ class LoadBalancer(Component):
         self._link_peers: dict[NodeIdentity, _LinkPeer] = {}  # by address on the server link
         self._relay_paths: dict[tuple[Address, NodeIdentity], _Misses] = {}  # by giaddr and partner, oldest first
         self._deferred: dict[tuple[str, tuple[int, ...], bytes], _DeferredMessage] = {}  # by ``_key``, oldest first
-        self._last_offers = 0  # how many of ``LAST_AFTER_LOSS`` remain
+        self._last_offers = LastOffers(self._decisions)
         self._excluded: set[Address] = set()  # the addresses of peers, which must not be leased
         # This node's own IPv6 addresses that peers might lease, as *slots*: the numbers that stand for IPv6 addresses
         # in the lease table.
@@ -210,22 +207,18 @@ class LoadBalancer(Component):
         # ``misses`` belongs to the server that should answer first, and is None if that server is this node.
         if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
             misses = _Misses()
-        delay_s = DEFER_S
-        if self._last_offers or self._context.is_slow:
-            handicap_s = self._handicap_s(now)
-            self._last_offers = max(0, self._last_offers - 1)
-            if handicap_s:
-                misses = _Misses()
-                delay_s = handicap_s
+        handicap_s = LAST_S if self._last_offers.take() else self._slow_handicap_s(now)
+        if handicap_s:
+            misses = _Misses()
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
-        self._deferred[key] = _DeferredMessage(exchange, now + delay_s, misses)
+        self._deferred[key] = _DeferredMessage(exchange, now + (handicap_s or DEFER_S), misses)
         return True
 
-    def _handicap_s(self, now: float) -> float:
-        """Return the delay with which a slow or lossy node lets a better server go first; 0 if the hash decides."""
-        if self._last_offers:  # over a lossy link, even a running partner may seem silent
-            return LAST_S
+    def _slow_handicap_s(self, now: float) -> float:
+        """Return the delay with which a slow node lets a quicker server go first; 0 if the hash decides."""
+        if not self._context.is_slow:
+            return 0.0
         heartbeat_s = self._context.config.heartbeat_s
         running = [x.peer for x in self._link_peers.values() if not x.peer.is_silent_everywhere(heartbeat_s, now)]
         if not running:
@@ -311,10 +304,7 @@ class LoadBalancer(Component):
             if server.misses.chaddr and server.misses.chaddr == exchange.chaddr:
                 server.misses.chaddr = b""
                 server.skips = SKIPS_AFTER_LOSS
-        if self._last_offers:
-            latest = self._decisions.latest(exchange.chaddr)
-            if latest is None or now < latest.at + RETRANSMITS_AFTER_S:  # a later REQUEST shows only further loss
-                self._last_offers = 0
+        self._last_offers.on_self_selected(exchange.chaddr, now)
 
     def on_server_selected(self, exchange: Exchange4, server_id: int, now: float) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
@@ -325,7 +315,7 @@ class LoadBalancer(Component):
         selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
             if waiting is None and server.peer.partner_address and self._has_lost_message(exchange, now):
-                self._last_offers = LAST_AFTER_LOSS
+                self._last_offers.on_loss()
             if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
             else:
@@ -341,8 +331,8 @@ class LoadBalancer(Component):
         latest = self._decisions.latest(exchange.chaddr)
         if latest is None or now > latest.at + DISCOVERED_WITHIN_S:
             return not self._awaits_offer(exchange, now)
-        had_head_start = latest.outcome == "offered" and now > latest.at + HEAD_START_S and not self._last_offers
-        return had_head_start and self.is_preferred(exchange.device, latest.address, now)
+        address = self._last_offers.early_offer(exchange.chaddr, now)
+        return bool(address) and self.is_preferred(exchange.device, address, now)
 
     def _awaits_offer(self, exchange: Exchange4, now: float) -> bool:
         """Return whether this node has recently handled a DISCOVER of the client."""

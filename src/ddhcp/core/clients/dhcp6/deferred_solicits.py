@@ -1,7 +1,8 @@
-"""While this node suspects a partner that it does not know, answer Solicits late, so the partner can answer first.
+"""Answer Solicits late, so that a partner can answer first. A ``Transaction`` is one client message.
 
-A node that has lost its store may have a failover partner whose leases it has forgotten too. If clients then choose
-that partner's Advertise, the partner is revealed. A ``Transaction`` is one client message.
+A node does so while its link loses packets, or while it suspects a partner that it does not know. A node that has lost
+its store may have a failover partner whose leases it has forgotten too. If clients then choose that partner's
+Advertise, the partner is revealed.
 """
 
 from __future__ import annotations
@@ -11,36 +12,63 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from ...state.timers import Timed
-from ..admission.load_balancing import DEFER_S
+from ...state.component import Component, State
+from ..admission.last_offers import LastOffers
+from ..admission.load_balancing import DEFER_S, LAST_S, LoadBalancer
 from .transaction import Transaction
 
 MAX_DEFERRED_BYTES: Final = 1 << 18  # of all messages together; any more are answered at once
 
 
-class DeferredSolicits(Timed):
-    """A queue that passes each Solicit to ``answer`` after the delay."""
+class DeferredSolicits(Component):
+    """A queue that passes each Solicit to ``answer`` after the delay, unless its client has selected a server."""
 
-    def __init__(self, answer: Callable[[Transaction, float], None]) -> None:
+    def __init__(self, state: State, load_balancer: LoadBalancer, answer: Callable[[Transaction, float], None]) -> None:
+        super().__init__(state)
+        self._load_balancer = load_balancer
         self._answer = answer
-        self._queue: deque[Transaction] = deque()
+        self._last_offers = LastOffers(self._decisions)
+        self._queue: deque[tuple[float, Transaction]] = deque()  # with the end of the delay
         self._bytes = 0
 
-    def add(self, transaction: Transaction, now: float) -> None:
-        """Defer a Solicit that has just arrived."""
+    def defer(self, transaction: Transaction, now: float) -> bool:
+        """Defer a Solicit that has just arrived, if a partner should answer first. Returns whether it was deferred."""
+        if self._last_offers.take():
+            delay_s = LAST_S  # a client collects Advertises for up to 1.1 s (RFC 8415 18.2.1)
+        elif self._load_balancer.may_have_unknown_partner(now):
+            delay_s = DEFER_S
+        else:
+            return False
+        transaction.is_preferred = False
         if self._bytes >= MAX_DEFERRED_BYTES:
-            self._answer(transaction, now)
-            return
-        self._queue.append(transaction)
+            return False
+        self._queue.append((now + delay_s, transaction))
         self._bytes += len(transaction.event.data)
+        return True
+
+    def on_partner_selected(self, transaction: Transaction, now: float, *, was_heard: bool) -> None:
+        """Offer last if a client's Solicit was lost, or the Advertise with which this node should have won."""
+        slot = self._last_offers.early_offer(transaction.associations[0].chaddr, now)
+        if not was_heard or (slot and self._load_balancer.is_preferred(transaction.duid, slot, now)):
+            self._last_offers.on_loss()
+
+    def on_self_selected(self, transaction: Transaction, now: float) -> None:
+        """Note a Request that names this node."""
+        if transaction.associations:
+            self._last_offers.on_self_selected(transaction.associations[0].chaddr, now)
 
     def deadline(self) -> float:
         """Return when the next delay is over, infinity if there is none."""
-        return self._queue[0].began_at + DEFER_S if self._queue else math.inf
+        return self._queue[0][0] if self._queue else math.inf
 
     def run(self, now: float) -> None:
         """Answer the Solicits whose delay is over."""
         while self.deadline() <= now:
-            transaction = self._queue.popleft()
+            _, transaction = self._queue.popleft()
             self._bytes -= len(transaction.event.data)
-            self._answer(transaction, now)
+            if not self._has_selected(transaction):
+                self._answer(transaction, now)
+
+    def _has_selected(self, transaction: Transaction) -> bool:
+        latest = self._decisions.latest(transaction.associations[0].chaddr) if transaction.associations else None
+        return latest is not None and latest.message == "REQUEST" and latest.at > transaction.began_at

@@ -12,7 +12,6 @@ from typing import Final
 from ....dhcp6 import IaLease
 from ....primitives.identifiers import NO_ADDRESS
 from ...formatting import mac_text
-from ...identity.duid import duid_of
 from ...ipv6.prefix import lease_text
 from ...ipv6.slots import slot_of
 from ...state.component import Component, State
@@ -33,13 +32,12 @@ class OtherServers(Component):
         self._load_balancer = load_balancer
         self._reports = RateLimiter(1 / REPORT_EVERY_S, 1, 1 / 60, REPORTS_AT_ONCE)
 
-    def on_chosen(self, transaction: Transaction, now: float) -> None:
+    def on_chosen(self, transaction: Transaction, now: float, *, is_partner: bool) -> None:
         """Look at a Request that names another server."""
         request = transaction.request
         named = [lease for ia in request.ias for lease in ia.leases if lease.address and lease.length]
         if named:
             self._load_balancer.note_served_elsewhere(slot_of(named[0].address, named[0].length), now)
-        is_partner = any(duid_of(partner) == request.server_id for partner in self._peers.partners)
         if is_partner or request.server_id in self._context.config.policy.accepted_servers:
             return
         if transaction.associations:

@@ -10,7 +10,7 @@ selects that partner. A transaction begins with ``is_preferred`` set, and loses 
 
 * the hash selects another partner;
 * the message is the first from a relayed subnet, so that the partners in that subnet are not known yet;
-* this node suspects a partner that it has forgotten, as after the loss of its store.
+* this node suspects a partner that it has forgotten, or a link that loses packets, and so defers the Solicit.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
 from ...definitions.slot_plan import NO_POOL
 from ...events import STALE_AFTER_S, ClientLink6, Dhcp6Received
+from ...identity.duid import duid_of
 from ...ipv6.binding import MAX_PORT_ID, Binding6
 from ...ipv6.prefix import address_text
 from ...ipv6.slots import slot_of
@@ -84,7 +85,7 @@ class Server6(Component):
         self.former_prefixes = former_prefixes
         self._other_servers = OtherServers(state, load_balancer)
         self.registrations = registrations
-        self._deferred = DeferredSolicits(self._on_deferred)
+        self._deferred = DeferredSolicits(state, load_balancer, self._on_deferred)
         self._schedule = Schedule(
             lambda: True,  # always enabled
             self._deferred,
@@ -227,8 +228,7 @@ class Server6(Component):
         if server_id and server_id not in (self._replies.server_id, self._context.config.server_duid):
             self._context.count("dhcp6.other_server_chosen")
             if request.kind == c.REQUEST and client.subnets:
-                self._other_servers.on_chosen(transaction, now)
-                self.associations.on_other_server_chosen(transaction, now)
+                self._on_other_server_chosen(transaction, now)
             return
         if request.kind == c.RENEW and self._is_for_all_partners(request):
             request.kind = c.REBIND  # whose rules make it safe for several servers to answer
@@ -247,17 +247,24 @@ class Server6(Component):
             # The partners learn of the subnet from the same message, so each would take itself for its only server.
             transaction.is_preferred = not self._peers.partners
         if request.kind in _LEASE_REQUESTS and request.ias:
+            if request.kind == c.REQUEST:
+                self._deferred.on_self_selected(transaction, now)
             if request.kind == c.SOLICIT and not self._solicit_rate.allows(transaction.sender.device, now):
                 self._ignore(transaction, "discover-rate", now)
-            elif request.kind == c.SOLICIT and self._load_balancer.may_have_unknown_partner(now):
-                transaction.is_preferred = False
-                self._deferred.add(transaction, now)
-            else:
+            elif request.kind != c.SOLICIT or not self._deferred.defer(transaction, now):
                 self._on_lease_request(self._transactions.join_if_retransmitted(transaction), now)
         elif request.kind in (c.RELEASE, c.DECLINE):
             self._on_give_back(transaction, now)
         else:
             self._on_query(transaction, now)
+
+    def _on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
+        is_partner = any(duid_of(partner) == transaction.request.server_id for partner in self._peers.partners)
+        self._other_servers.on_chosen(transaction, now, is_partner=is_partner)
+        if is_partner and transaction.associations:
+            was_heard = transaction.associations[0].chaddr in self.associations.recent
+            self._deferred.on_partner_selected(transaction, now, was_heard=was_heard)
+        self.associations.on_other_server_chosen(transaction, now)
 
     def _on_query(self, transaction: Transaction, now: float) -> None:
         """Answer a message that neither binds nor ends a lease, within the rate limit of DHCPINFORM."""
