@@ -197,9 +197,9 @@ def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Pa
     lan.lease(plain)
     assert sum(counters(lan, "dhcp.send_offer")) == len(plain)
     assert all(counters(lan, "dhcp.send_offer")), "the load is shared"
-    lan.lease(single_server)
     lan.lease(rapid)
     lan.lease(known)
+    lan.lease(single_server)  # last, as the servers take the ignored offers for lost ones, and change who answers first
     assert {client.server_id & 1 for client in single_server} == {0, 1}
     assert [dotted(client.address) for client in known] == [f"10.0.7.{number}" for number in range(1, 5)]
     all_clients = list(lan.crowd.clients.values())
