@@ -87,6 +87,20 @@ def test_a_server_that_has_forgotten_leaves_new_clients_to_a_partner_for_as_long
     assert not [lease for lease in lan.nodes[0].leases() if lease.state == "leased"]
 
 
+@pytest.mark.slow
+def test_a_forgotten_partner_comes_first_even_if_it_offers_last():
+    lan = FaultyLan(heartbeat_s=2)
+    lan.arrive(60)
+    offer = lan.exchange(c.DISCOVER, 999, at=0)  # which server 1 misses
+    lan.exchange(c.REQUEST, 999, options=[(50, offer.yiaddr), (54, offer.server_identifier)])
+    lan.partition(splits_lan=True)
+    lan.kill(0)
+    lan.start_empty(0, is_damaged=True)
+    lan.run_for(1000)
+    assert len(lan.arrive(10)) == 10
+    assert not [lease for lease in lan.nodes[0].leases() if lease.state == "leased"]
+
+
 @pytest.mark.parametrize("end", [lambda lan: lan.run_for(110), lambda lan: lan.feed(0, e.EndWaits())])
 def test_a_first_server_serves_although_its_named_partner_is_not_installed(end):
     lan = FaultyLan(1)

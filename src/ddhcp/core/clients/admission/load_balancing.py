@@ -41,11 +41,14 @@ from ...state.internal_events import OtherServerChosen, UnknownPartnerServes
 from ...state.lease import OFFERED
 from ..replies4 import Exchange4
 from ..subnets.client_policy import PolicyResolver
-from .last_offers import LastOffers
+from .last_offers import HEAD_START_S, LastOffers
 
 # The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
 DEFER_S: Final = 0.7
-LAST_S: Final = 2 * DEFER_S  # the delay for offering last, since the other server may first wait for this one
+# The delay for offering last. The other server may first wait for this one, and a DHCPv6 client collects Advertises for
+# up to 1.1 s (RFC 8415 18.2.1).
+LAST_S: Final = 2 * DEFER_S
+FORGOTTEN_S: Final = LAST_S + HEAD_START_S  # a forgotten partner must come first even if it offers last
 SKIPS_AFTER_LOSS: Final = 16  # the selected server answers so many further clients of the preferred one at once
 DELAY_PER_COMMIT: Final = 0.1  # among slow servers, each waits for this fraction of the time that its commits take
 MAX_DEFERRED: Final = 4096  # deferred DISCOVERs; any more are answered at once
@@ -192,8 +195,7 @@ class LoadBalancer(Component):
 
     def defer(self, exchange: Exchange4, now: float) -> bool:
         """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
-        has_unknown_partner = self._standing.has_forgotten(now)  # as may_have_unknown_partner() explains
-        if not self._link_peers and not has_unknown_partner:
+        if not self._link_peers and not self._standing.has_forgotten(now):
             return False
         key = self._key(exchange)
         waiting = self._deferred.get(key)
@@ -205,15 +207,23 @@ class LoadBalancer(Component):
         else:
             misses = self._misses_of_first_on_link(exchange, now)
         # ``misses`` belongs to the server that should answer first, and is None if that server is this node.
-        if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
-            misses = _Misses()
-        handicap_s = LAST_S if self._last_offers.take() else self._slow_handicap_s(now)
+        handicap_s = self.handicap_s(self._last_offers, now) or self._slow_handicap_s(now)
         if handicap_s:
             misses = _Misses()
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
         self._deferred[key] = _DeferredMessage(exchange, now + (handicap_s or DEFER_S), misses)
         return True
+
+    def handicap_s(self, last_offers: LastOffers, now: float) -> float:
+        """Return by how long to delay the next offer of an address family, whoever the client is; usually 0.
+
+        After the loss of its store, this node may have a partner that it does not know. By answering first, that
+        partner reveals itself.
+        """
+        if self._standing.has_forgotten(now):
+            return FORGOTTEN_S
+        return LAST_S if last_offers.take() else 0.0
 
     def _slow_handicap_s(self, now: float) -> float:
         """Return the delay with which a slow node lets a quicker server go first; 0 if the hash decides."""
@@ -241,12 +251,15 @@ class LoadBalancer(Component):
             server = self._link_peers[peer.address]
             misses = server.misses
             misses.forget_before(peer.heard_at)  # any new message from the peer gives it a fresh start
-            if server.skips:
+            if server.skips and not self._is_rapid(exchange):
                 server.skips -= 1
-                _forgo_rapid_commit(exchange)
             elif misses.count < MAX_MISSED:
                 return misses
         return None
+
+    def _is_rapid(self, exchange: Exchange4) -> bool:
+        """Return whether the preferred server binds a lease at once, so that a competing offer may cause a second."""
+        return self._context.config.policy.rapid_commit and c.OPT_RAPID_COMMIT in exchange.request.options
 
     def _misses_of_first_behind_relay(self, exchange: Exchange4, now: float) -> _Misses | None:
         """Like :meth:`_misses_of_first_on_link`, for a relayed client. Misses are counted by relay and partner."""
@@ -270,13 +283,6 @@ class LoadBalancer(Component):
                 del self._relay_paths[next(iter(self._relay_paths))]
             misses = self._relay_paths[giaddr, peer.address] = _Misses()
         return misses
-
-    def may_have_unknown_partner(self, now: float) -> bool:
-        """Return whether this node has had a sign of a partner that it does not know, as after the loss of its store.
-
-        All new clients are then answered late, so that the partner can answer first.
-        """
-        return self._standing.has_forgotten(now)
 
     def is_preferred(self, device: bytes, address: Address, now: float) -> bool:
         """Return whether this node is a client's preferred server among the partners in the subnet of ``address``."""
@@ -370,18 +376,14 @@ class LoadBalancer(Component):
             waiting = self._deferred.pop(key)
             waiting.misses.count += 1
             waiting.misses.chaddr = waiting.exchange.chaddr
-            _forgo_rapid_commit(waiting.exchange)
+            # The preferred server may have used Rapid Commit unnoticed; avoid a second lease.
+            waiting.exchange.request.options.pop(c.OPT_RAPID_COMMIT, None)
             due.append(waiting.exchange)
         return due
 
     def deadline(self) -> float:
         """Return when the next deferred DISCOVER is due, infinity if there is none."""
         return next((waiting.until for waiting in self._deferred.values()), math.inf)
-
-
-def _forgo_rapid_commit(exchange: Exchange4) -> None:
-    """Avoid a second lease, since the preferred server may use Rapid Commit unnoticed."""
-    exchange.request.options.pop(c.OPT_RAPID_COMMIT, None)
 
 
 def _is_on(address: Address, link: ClientLink) -> bool:

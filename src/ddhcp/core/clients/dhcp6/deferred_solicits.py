@@ -14,7 +14,7 @@ from typing import Final
 
 from ...state.component import Component, State
 from ..admission.last_offers import LastOffers
-from ..admission.load_balancing import DEFER_S, LAST_S, LoadBalancer
+from ..admission.load_balancing import LoadBalancer
 from .transaction import Transaction
 
 MAX_DEFERRED_BYTES: Final = 1 << 18  # of all messages together; any more are answered at once
@@ -33,11 +33,8 @@ class DeferredSolicits(Component):
 
     def defer(self, transaction: Transaction, now: float) -> bool:
         """Defer a Solicit that has just arrived, if a partner should answer first. Returns whether it was deferred."""
-        if self._last_offers.take():
-            delay_s = LAST_S  # a client collects Advertises for up to 1.1 s (RFC 8415 18.2.1)
-        elif self._load_balancer.may_have_unknown_partner(now):
-            delay_s = DEFER_S
-        else:
+        delay_s = self._load_balancer.handicap_s(self._last_offers, now)
+        if not delay_s:
             return False
         transaction.is_preferred = False
         if self._bytes >= MAX_DEFERRED_BYTES:
