@@ -60,6 +60,12 @@ MESH_SEEDS = {
     3002: "a new node's share overlaps that of a retired node",
     3106: "a node joins before the others have noticed a death",
 }
+MESH_WAITS = {
+    4011: "a node learns late that it has lost its store",
+    4119: "a new node is told of a stored claim, which is longer than its owner's others",
+    4169: "a node joins after an undone year and a death",
+    4268: "a dead node's claim was stored before a lowering",
+}
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
@@ -232,7 +238,7 @@ class History:
 
 
 def histories():
-    for layout, fixed in (("pair", FIXED_SEEDS), ("mesh", MESH_SEEDS), ("single", ())):
+    for layout, fixed in (("pair", FIXED_SEEDS), ("mesh", MESH_SEEDS | MESH_WAITS), ("single", ())):
         for seed in sorted({*range(FIRST_SEED, LAST_SEED + 1), *fixed}):
             is_repeated = seed not in fixed and seed >= FIRST_SEED + 3
             yield pytest.param(layout, seed, marks=[pytest.mark.repetition] * is_repeated)

@@ -17,6 +17,7 @@ from ..records import StoredClaim
 from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockState
 from ..state.component import Component, State
+from ..state.mesh_terms import silence_s
 
 SAVE_AFTER_S = 1.0  # delay for batching writes
 SAVE_PAUSE_S = 5.0  # minimum interval between commits, to spare flash memory
@@ -68,7 +69,9 @@ class PersistedClaims(Component):
 
     def _slack_s(self, block: Block) -> int:
         """Return by how long a stored row outlasts a peer's block claim. Relayed claims already include slack."""
-        return 0 if block.is_relayed else self._context.silence_s
+        slack_s = 0 if block.is_relayed else self._context.silence_s
+        owner = self._peers.get(block.owner_address)  # may have lowered its lease time, while longer leases still run
+        return slack_s if owner is None else min(slack_s, silence_s(self._context, owner))
 
     def on_claim(self, block: Block, now: float) -> None:
         """Schedule a write if the persisted row no longer matches a peer's claim of ``block``."""

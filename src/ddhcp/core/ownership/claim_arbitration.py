@@ -129,11 +129,9 @@ class ClaimArbitration(Component):
 
     def arbitrates_until(self, peer: Peer, index: BlockIndex) -> float:
         """Return until when the claim of a block may need the consent of a peer that stays silent."""
-        ends = [Peers.active_until(peer, silence_s(self._context, peer))]
+        ends = [Peers.active_until(peer, silence_s(self._context, peer)), self._excluded_until(peer, index)]
         if peer.is_down:  # until its leases have ended
             ends.append(self._waits.for_share(peer.address, index).ends_at)
-        if peer.is_unreachable:  # until other nodes need no longer stay out of its blocks in that subnet
-            ends.append(self._excluded_until(peer, index))
         return min(ends)
 
     def _excluded_until(self, peer: Peer, index: BlockIndex) -> float:

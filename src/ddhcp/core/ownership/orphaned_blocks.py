@@ -159,9 +159,11 @@ class Orphans(Component):
             return owner.restarted_at + with_margin_s(lease_s)
         claim_lifetime_s = self._context.exclusion_s(lease_s)
         until = Peers.active_until(owner, claim_lifetime_s)
-        if owner.heard_at == LONG_AGO:  # known only from the store or a third node
+        if owner.heard_at == LONG_AGO and owner.awaited_until > LONG_AGO:  # known only from the store
             return until
         # ``until`` covers the owner's longest claim, which may be on another block with longer leases.
+        if owner.heard_at == LONG_AGO:  # the node that has relayed the claim has allowed for the owner's lease time
+            return min(until, block.announced_at + self._context.exclusion_s(self._times.longest_s(block.index)))
         return min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:

@@ -164,5 +164,7 @@ class DataLoss(Component):
         self._losses.on_own_store_lost(lost_at, now, is_rolled_back=is_rolled_back)
         self._context.log(logging.WARNING, "store-outdated")
         for replicas in self._replica_sets.all():
-            self._replica_sets.join(replicas, SELF, now)
+            # A mesh node may be told late. Its new, unshared blocks must not be closed for a lease time from now.
+            is_new = not is_rolled_back and not replicas.peers and not self._context.has_partner
+            self._replica_sets.join(replicas, SELF, lost_at if is_new else now)
             self._replica_sets.resynchronise(replicas, now)
