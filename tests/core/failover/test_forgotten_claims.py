@@ -24,9 +24,11 @@ def lan_with_begun_claims(claimant, seed=0):
 @pytest.mark.parametrize("seed", range(3))
 def test_a_claim_that_ends_beyond_a_cut_is_not_forgotten_with_the_disk(lost, seed):
     lan, _ = lan_with_begun_claims(lost, seed)
+    node = lan.nodes[lost]
+    begun = set(node.inspect._table.claiming)
     lan.partition()
     lan.run_for(5)
-    assert len(lan.arrive(60, at=lost)) == 60
+    assert begun & {node.config.pool.index_of(lan.held[client]) for client in lan.arrive(60, at=lost)}
     lan.kill(lost)
     lan.partition(False)
     lan.restart_with_new_disk(lost)
