@@ -87,7 +87,8 @@ class PoolMap:
         for position in largest_first[: len(LETTERS)]:
             symbol, style = self.symbols[position]
             owner = self._map["owners"][position]
-            who = owner.get("name") or owner["address"] or owner["node_id"]
+            node_id = owner["node_id"] if owner["node_id"].strip("0") else "unknown owner"
+            who = owner.get("name") or owner["address"] or node_id
             line = Text(f"{symbol} ", style=style)
             line.append(f"{safe(who)}{' (this server)' if owner['self'] else ''}  ", style="default")
             line.append(f"{self.blocks[position]} block{'' if self.blocks[position] == 1 else 's'}", style="dim")

@@ -104,6 +104,7 @@ _RESIGNS = 32  # HELLO
 _HANDS_OVER = 64  # HELLO
 _IS_STOPPING = 1  # SYNC
 _IS_PROMISE = 1  # HEARSAY
+_IS_POSSIBLE = 2  # HEARSAY
 _HOLDS_IT = 1  # FOUND
 _IS_NOTE = 1  # LOOKUP
 _WANTS_ANY = 1  # LOCATE
@@ -280,7 +281,7 @@ _WRITERS: dict[type, Callable[..., Encoded]] = {
     SurrenderAck: lambda m: (c.SURRENDER_ACK, 0, _CLIENT_KEY.pack(m.address, m.xid, m.chaddr), ()),
     Hearsay: lambda m: (
         c.HEARSAY,
-        _IS_PROMISE * m.is_promise,
+        _IS_PROMISE * m.is_promise | _IS_POSSIBLE * m.is_possible,
         b"",
         [(_CLAIM, _write_heard_claim(claim)) for claim in m.claims],
     ),
@@ -352,7 +353,7 @@ def _read_lookup(flags: int, fixed: tuple[Address, int, bytes], fields: Fields) 
 
 def _read_hearsay(flags: int, fixed: tuple[()], fields: Fields) -> Hearsay:
     claims = tuple(HeardClaim(*_HEARD_CLAIM.unpack_from(value)) for value in all_fields(fields, _CLAIM))
-    return Hearsay(claims, bool(flags & _IS_PROMISE))
+    return Hearsay(claims, bool(flags & _IS_PROMISE), bool(flags & _IS_POSSIBLE))
 
 
 _NOTHING: Final = struct.Struct("")  # for a message without a fixed part

@@ -139,6 +139,27 @@ def test_a_node_that_starts_in_a_split_leaves_the_island_its_share(is_new, cut_s
     assert len(mesh.held()) == len(devices)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("neighbour", range(3))
+@pytest.mark.parametrize("is_new", [True, False], ids=["joins", "reboots"])
+def test_one_neighbour_protects_all_other_nodes_before_it_has_noticed_the_split(is_new, neighbour):
+    config = replace(MESH, pool=Pool(0x0A000000, 25, 4), lease_time_s=900)
+    mesh = VirtualMesh(5 if is_new else 6, config)
+    mesh.arrive(*list(range(len(mesh.nodes))) * 2)
+    mesh.live(10)
+    beyond = [node for node in range(5) if node != neighbour]
+    mesh.split(*beyond)
+    if is_new:
+        mesh.add(Node(config, random.Random(5)))
+    mesh.reboot(5, 1, is_clean=False, has_disk=False)
+    devices = mesh.arrive(*[node for other in beyond for node in (5, other, other)] * 8)
+    assert sum(device.node == 5 and device.number in mesh.held() for device in devices) >= 4
+    assert mesh.duplicates == []
+    node_ids = {node.view().node_id for node in mesh.nodes}
+    owners = {block.owner_address for block in mesh.nodes[5].inspect._table.known.values()}
+    assert {peer.node_id for peer in mesh.nodes[5].inspect.peers(mesh.now) if peer.address in owners} <= node_ids
+
+
 def test_a_node_probes_an_address_before_lending_it():
     mesh = MeshWithAwakeDevices(2, replace(MESH, pool=Pool(0x0A000000, 26, 32)))
     mesh.arrive(0, 1)

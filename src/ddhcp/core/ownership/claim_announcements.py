@@ -81,13 +81,13 @@ class _Extension:
         self.sent_at = sent_at
 
 
-def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
+def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim], *, is_possible: bool = False) -> None:
     """Unicast block claims to one peer in HEARSAY messages, if it supports them."""
     valid = [claim for claim in claims if claim.closed_s > 0]
     if reads_relayed_claims(peer) and not context.stopping:
         count = per_message(CLAIMS_PER_MESSAGE, [claim.index for claim in valid])
         for start in range(0, len(valid), count):
-            context.send_extension(peer.address, Hearsay(tuple(valid[start : start + count])))
+            context.send_extension(peer.address, Hearsay(tuple(valid[start : start + count]), is_possible=is_possible))
 
 
 class Announcer(Component):

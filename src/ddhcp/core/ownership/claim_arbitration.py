@@ -29,7 +29,7 @@ from ...swarm.wide import per_message
 from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..authority.waits import Waits
-from ..compat.capabilities import gives_consent, tells_terms, uses_arbiters
+from ..compat.capabilities import gives_consent, reads_possible_claims, tells_terms, uses_arbiters
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
 from ..ipv6.prefix import BITS
@@ -352,6 +352,26 @@ class ClaimArbitration(Component):
     def request_confirmation(self, peer: Peer, blocks: list[Block]) -> None:
         """Request a peer's consent to the adoption of blocks that this node owns already."""
         self._discovery.probe(peer.address, for_one_hello([block.index for block in blocks]), are_owned=True)
+
+    def ask_about_unknown_nodes(self, blocks: list[Block], now: float) -> None:
+        """After a start in a mesh, ask a peer whether a node beyond a split may have these free blocks.
+
+        The peers cannot choose who answers: until they notice the split, they would leave that to the other side.
+        Each inquiry goes to another peer, since one may have restarted too.
+        """
+        context = self._context
+        if not blocks or context.has_partner or not self._requires_consent:
+            return
+        if now > context.link_up_at + context.silence_s:
+            return  # a node that has been silent since this start has lost its share
+
+        def can_tell(address: NodeIdentity) -> bool:
+            peer = self._peers.get(address)
+            return peer is not None and reads_possible_claims(peer) and Peers.is_alive(peer, now)
+
+        asked = self._placement.arbiters(blocks[0].index, blocks[0].claim_count, can_tell, now)
+        if asked:
+            self._discovery.verify_claims(asked[-1], for_one_hello([block.index for block in blocks]))
 
     def query_former_owner(self, block: Block) -> None:
         """Unicast a consent request to an address block's former owner, in case only its multicasts are lost."""

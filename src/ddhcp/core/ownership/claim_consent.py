@@ -6,7 +6,8 @@ one of two questions, and the reply lists the blocks for which the answer is yes
 
 * "May I claim these blocks?" With ``are_owned``, the sender has their leases already. In the reply, that flag says
   that the sender's claims certainly still run.
-* With ``are_doubted``: "I have consented to your claim of these blocks. Are you sure not to own or claim them?"
+* With ``are_doubted``: "Are you sure not to own or claim these blocks?" The sender has consented to such a claim, or
+  is a new mesh node that wants the blocks. A mesh node is also told of any other owner.
 """
 
 from __future__ import annotations
@@ -50,6 +51,7 @@ class ClaimConsent(Component):
             self._on_answer(message, blocks, peer, now)
             return ()
         if message.are_doubted:
+            self._relayed.on_asked(blocks, peer, now)
             return self._arbitration.disclaimed(blocks, now)
         return self._consent_to(blocks, peer, now, are_owned=message.are_owned)
 

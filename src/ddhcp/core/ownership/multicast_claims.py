@@ -119,6 +119,7 @@ class MulticastClaims(Claims):
             block.next_inquiry_at = now + block.inquiry_gap_s
             if not block.was_free:
                 self._arbitration.query_former_owner(block)
+        self._arbitration.ask_about_unknown_nodes([block for block in blocks if block.was_free], now)
         context = self._context
         indices = [block.index for block in blocks]
         for data, for_ddhcp in self._narrow.packets(indices, MAX_INQUIRIES_PER_PACKET, context.codec.inquire, now):

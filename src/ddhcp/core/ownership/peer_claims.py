@@ -45,7 +45,7 @@ from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer
 from .claim_arbitration import ClaimArbitration
 from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
-from .relayed_claims import POSSIBLE_OWNER_ID, RelayedClaims
+from .relayed_claims import RelayedClaims
 
 
 def _is_unused_consent(row: StoredClaim, replicas: ReplicaSet | None) -> bool:
@@ -342,7 +342,7 @@ class PeerClaims(Component):
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
-            elif claim.owner_id == POSSIBLE_OWNER_ID and self._has_met(claim.owner):
+            elif message.is_possible and self._has_met(claim.owner):
                 continue  # the two nodes' shares do not overlap
             elif claim.closed_s == NOTICE_S:
                 self._activity.on_indirect_claim(claim.owner, claim.owner_id, now, now)

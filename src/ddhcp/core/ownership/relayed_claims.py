@@ -33,7 +33,6 @@ from .claims import Claims
 from .orphaned_blocks import Orphans
 
 MAX_REPORTED = 8 * CLAIMS_PER_MESSAGE  # claims per reply; the others are relayed when they are inquired
-POSSIBLE_OWNER_ID = b"\xff" * len(ZERO_ID)  # in place of the node id of a silent node that only may have the block
 REPLY_PAUSE_S = 1.0  # minimum interval between full replies to one peer
 
 
@@ -107,10 +106,19 @@ class RelayedClaims(Component):
         blocks = (self._table.get(index) for index in indices)
         self.send([block for block in blocks if block is not None and self._must_relay(peer, block, now)], peer, now)
         if reads_possible_claims(peer):
-            self._relay_possible_claims(indices, peer, now)
+            claims = self._possible_claims(indices, peer, now)
+            claims = [claim for claim in claims if self._arbitration.is_relay_for(claim.index, peer, now)]
+            send_claims(self._context, peer, claims, is_possible=True)
 
-    def _relay_possible_claims(self, indices: Iterable[BlockIndex], peer: Peer, now: float) -> None:
-        """Keep a new peer out of the free blocks that a silent node may have claimed unheard, in that node's name.
+    def on_asked(self, indices: tuple[BlockIndex, ...], peer: Peer, now: float) -> None:
+        """Tell a peer that asks this node in particular who has these blocks, or may have them."""
+        if reads_possible_claims(peer):
+            blocks = filter(None, map(self._table.get, indices))
+            self.send([block for block in blocks if block.state in (BlockState.CLAIMED, BlockState.ORPHAN)], peer, now)
+            send_claims(self._context, peer, self._possible_claims(indices, peer, now), is_possible=True)
+
+    def _possible_claims(self, indices: Iterable[BlockIndex], peer: Peer, now: float) -> list[HeardClaim]:
+        """Return claims that keep a new peer out of the free blocks that a silent node may have claimed unheard.
 
         An idle node is silent for long too. Only the peer knows whether that node has answered its start.
         """
@@ -121,10 +129,10 @@ class RelayedClaims(Component):
             if not is_free or not self._context.pool.has_block(index):
                 continue
             sharer = arbitration.silent_sharer(index, peer, now)
-            if sharer is not None and arbitration.is_relay_for(index, peer, now):
+            if sharer is not None:
                 closed_s = math.ceil(min(MAX_TIMEOUT_S, arbitration.arbitrates_until(sharer, index) - now))
-                claims.append(HeardClaim(index, closed_s, POSSIBLE_OWNER_ID, sharer.address))
-        send_claims(self._context, peer, claims)
+                claims.append(HeardClaim(index, closed_s, sharer.node_id, sharer.address))
+        return claims
 
     def _must_relay(self, peer: Peer, block: Block, now: float) -> bool:
         """Return whether this node is responsible for relaying an address block's claim to a peer."""

@@ -260,6 +260,8 @@ class Peers:
             peer = Peer(address, node_id, LONG_AGO)
             if any(address) and len(self._peers) < MAX_PEERS:
                 self._peers[address] = peer
+        elif not any(peer.node_id):  # a replica set names its members only by address
+            peer.node_id = node_id
         return peer
 
     def note_claim(self, peer: Peer, until: float) -> None:
