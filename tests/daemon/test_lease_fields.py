@@ -12,7 +12,7 @@ of step 6 need your own test. To add a field, follow ``fqdn_flags``:
    ``core/bindings/granting.py`` calls ``describe`` twice: pass the value in the first call, and an empty one in the
    second.
 3. Store. Append a migration to ``store/schema.py``. Extend ``COLUMNS``, ``insert_leases`` and ``_parse_row`` in
-   ``store/lease_rows.py``, and ``pack`` in ``store/changes.py``, where ``relay_info`` stays last.
+   ``store/lease_rows.py``, and ``pack`` and ``_lease_of`` in ``store/changes.py``.
    ``core/bindings/restore.py`` passes the value to ``describe``.
 4. Replicate. Add the field to ``AddressRecord`` in ``swarm/sync.py``, and to its ``size``. Write the values at the end
    of the section, after the stamps, and read them only if they are there: older nodes neither read nor send them. Copy

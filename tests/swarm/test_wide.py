@@ -27,7 +27,7 @@ def section(first):
 
 def messages(slot):
     return [
-        Sync(bytes(8), bytes(8), 1, 1, 0, 0, 0, [section(IPV4), section(slot)]),
+        Sync(b"a" * 8, b"b" * 8, 2, 1, 3, 4, 5, [section(IPV4), section(slot)], is_stopping=True, page=b"page"),
         s.Hello(True, 0, bytes(8), blocks=(1, slot), served=(s.ServedLink(slot, 32, bytes(8)),)),
         s.LookupMessage(slot, 1, NODE, b"id"),
         s.Found(True, slot, 1, NODE, 60),

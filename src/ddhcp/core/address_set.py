@@ -40,8 +40,11 @@ class AddressSet:
         self._firsts = [first for first, _ in self.spans]
 
     def __contains__(self, address: int) -> bool:
-        at = bisect_right(self._firsts, address) - 1
-        return at >= 0 and address <= self.spans[at][1]
+        firsts = self._firsts
+        if not firsts or address < firsts[0]:
+            return False
+        at = 0 if len(firsts) == 1 else bisect_right(firsts, address) - 1  # most sets need no search
+        return address <= self.spans[at][1]
 
     def overlaps(self, first: int, last: int) -> bool:
         """Return whether any address from ``first`` to ``last`` is in the set."""

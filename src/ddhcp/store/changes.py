@@ -44,13 +44,13 @@ from ..core.records import (
     StoredPeer,
     StoredReplicaSet,
 )
+from ..primitives.identifiers import NO_ADDRESS
 from .contents import UNMERGED, has_peer_terms, shifted
 from .history import write_history
 from .lease_rows import ROWS_PER_STATEMENT, insert_leases
 from .pool_change import BlockKeys
 from .schema import PEER_TERMS
 
-_LEASE_VALUES: Final = len(fields(StoredLease))  # a batch has these for each lease, plus one, in one flat list
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
 # Unlike dataclasses.astuple, these do not copy the values.
 _peer_values: Final = attrgetter(*[each.name for each in fields(StoredPeer)])
@@ -72,14 +72,12 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
     for effect in effects:
         if isinstance(effect, SaveLease):
             row = effect.lease
-            # The arguments of StoredLease, listed one by one for speed in compiled code. ``relay_info`` follows
-            # separately: the constructor would decode it into ``ipv6``, which the writer does not need.
-            leases += (
+            # The values are listed one by one, here and in ``_lease_of``, for speed in compiled code.
+            leases.append((
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
-                row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                b"", row.fqdn_flags, row.released_at, None, row.stamp, row.peer_stamps,
-                row.relay_info,
-            )  # fmt: skip
+                row.held_until, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
+                row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps,
+            ))  # fmt: skip
         else:
             others.append(_flatten(effect))
     return marshal.dumps((leases, others), _MARSHAL_VERSION)
@@ -120,11 +118,7 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
 def unpack(data: bytes) -> list[StoreEffect]:
     """Deserialize a batch of lease store changes; saved leases come first."""
     leases, others = marshal.loads(data)
-    effects: list[StoreEffect] = []
-    for at in range(0, len(leases), _LEASE_VALUES + 1):
-        lease = StoredLease(*leases[at : at + _LEASE_VALUES])
-        lease.relay_info = leases[at + _LEASE_VALUES]
-        effects.append(SaveLease(lease))
+    effects: list[StoreEffect] = [SaveLease(_lease_of(lease)) for lease in leases]
     for tag, *values in others:
         if tag == "block":
             effects.append(SaveBlock(StoredBlock(*values)))
@@ -147,6 +141,17 @@ def unpack(data: bytes) -> list[StoreEffect]:
             table, key = values
             effects.append(_DELETIONS[table](key))
     return effects
+
+
+def _lease_of(values: tuple[Any, ...]) -> StoredLease:
+    """Return a packed lease. The constructor would decode ``relay_info`` into ``ipv6``, which no writer needs."""
+    row = StoredLease(NO_ADDRESS, b"", b"", "", 0.0)
+    (
+        row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
+        row.held_until, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
+        row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps,
+    ) = values  # fmt: skip
+    return row
 
 
 class Changes:

@@ -35,7 +35,7 @@ def replenish(db: sqlite3.Connection, store: Path) -> int:
         "select * from pragma_page_count, pragma_freelist_count, pragma_page_size"
     ).fetchone()
     wanted = min(MAX_PAGES, MIN_PAGES + pages // 2)
-    surplus = free - wanted // 2
+    surplus: int = free - wanted // 2
     grows = surplus < 0 and disk_space.has_room(store, _ROOM_FACTOR * wanted * page_bytes)
     if grows:
         db.executescript(_GROW.format(size=wanted * page_bytes))

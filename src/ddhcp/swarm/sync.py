@@ -150,7 +150,7 @@ class BlockSection:
         return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members) + high_half_size
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, init=False)
 class Sync:
     """SYNC: one segment of the ordered lease replication stream between two nodes.
 
@@ -173,6 +173,28 @@ class Sync:
     sections: list[BlockSection]
     is_stopping: bool = False
     page: bytes = b""
+
+    def __init__(
+        self, incarnation: bytes, addressee: bytes, number: int, base: int, acknowledged: int, sequence: int, seen: int,
+        sections: list[BlockSection], is_stopping: bool = False, page: bytes = b"",
+    ) -> None:  # fmt: skip
+        self.incarnation = incarnation
+        self.addressee = addressee
+        self.number = number
+        self.base = base
+        self.acknowledged = acknowledged
+        self.sequence = sequence
+        self.seen = seen
+        self.sections = sections
+        self.is_stopping = is_stopping
+        self.page = page
+
+    def with_sections(self, sections: list[BlockSection]) -> Sync:
+        """Return a copy with other sections. ``dataclasses.replace`` is too slow for the packet path."""
+        return Sync(
+            self.incarnation, self.addressee, self.number, self.base, self.acknowledged, self.sequence, self.seen,
+            sections, self.is_stopping, self.page,
+        )  # fmt: skip
 
 
 def write_block_section(section: BlockSection) -> bytes:

@@ -40,7 +40,7 @@ def renumber(message: Any, address: Numbering, index: Numbering) -> Any:
     """Return a copy of a message, with ``address`` applied to its slot fields and ``index`` to its block indices."""
     if isinstance(message, Sync):
         sections = [_renumber_section(section, address(section.first)) for section in message.sections]
-        return replace(message, sections=sections)
+        return message.with_sections(sections)
     if isinstance(message, UpdateClaim):
         return UpdateClaim(tuple([Claim(index(x.index), x.timeout_s, x.reserved) for x in message.claims]))
     if isinstance(message, Inquire):

@@ -118,7 +118,7 @@ class Granting(Component):
             lease.since = now
             lease.place = SELF
             self._partners.note_bound(now)
-        self._store_and_replicate(lease, client, round(lease.expires_at - now), step, now)
+        self._store_and_replicate(lease, client, length.recorded_s(now), step, now)
         is_renewal = step == 0
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")

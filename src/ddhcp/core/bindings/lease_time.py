@@ -84,6 +84,10 @@ class Length:
         """Return the expiry to record. If the ACK is lost, the client keeps its former lease, which may be longer."""
         return max(now + self.seconds, self.former_end_at)
 
+    def recorded_s(self, now: float) -> int:
+        """Return the whole seconds until :meth:`ends_at`."""
+        return self.seconds if self.former_end_at <= now + self.seconds else round(self.former_end_at - now)
+
     def limit(self, seconds: float, reason: str) -> None:
         """Shorten the lease to ``seconds`` if it is longer."""
         if seconds < self.seconds:

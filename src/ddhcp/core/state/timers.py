@@ -120,30 +120,39 @@ class Timed:
         """Do the work that is due. This is called at every wake-up, also if nothing is due."""
 
 
+class _Entry:
+    """Compiled code checks the class of each item of a list, which is slow for a class with many subclasses."""
+
+    __slots__ = ("work",)
+
+    def __init__(self, work: Timed) -> None:
+        self.work = work
+
+
 class Schedule(Timed):
     """A registry of timed work that runs in the given order, and only while ``is_enabled`` returns true."""
 
     def __init__(self, is_enabled: Callable[[], bool], *entries: Timed) -> None:
         self._is_enabled = is_enabled
-        self._entries = list(entries)
+        self._entries = [_Entry(work) for work in entries]
 
-    def add(self, entry: Timed) -> None:
+    def add(self, work: Timed) -> None:
         """Register work that runs after the present entries."""
-        self._entries.append(entry)
+        self._entries.append(_Entry(work))
 
     def deadline(self) -> float:
         """Return the earliest deadline of the entries."""
         at = math.inf
         if self._is_enabled():
             for entry in self._entries:
-                at = min(at, entry.deadline())
+                at = min(at, entry.work.deadline())
         return at
 
     def run(self, now: float) -> None:
         """Run all entries."""
         if self._is_enabled():
             for entry in self._entries:
-                entry.run(now)
+                entry.work.run(now)
 
 
 class Step(Timed):

@@ -221,11 +221,15 @@ class Requests(Generic[R]):
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to send, repeat or give up a request; infinity if never."""
+        if not self._open:
+            return math.inf
         send_at = self._bucket.ready_at() if self._queue else math.inf
         return min(send_at, min(self._in_flight.values(), default=math.inf))
 
     def run(self, now: float) -> None:
         """Send queued requests, repeat unanswered ones, and give up on silent peers."""
+        if not self._open:
+            return
         failed = []
         for transfer in [each for each, until in self._in_flight.items() if until <= now]:
             del self._in_flight[transfer]

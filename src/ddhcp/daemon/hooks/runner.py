@@ -154,7 +154,7 @@ class Hooks:
 
     def deadline(self) -> float | None:
         """When the next running hook has to be killed, on the boot clock."""
-        return min((each.until for each in self._running.values()), default=None)
+        return min(each.until for each in self._running.values()) if self._running else None
 
     def kill_overdue(self, now: float) -> None:
         """Kill hooks that ran too long; they are reaped when they end."""

@@ -115,7 +115,7 @@ class NamedPeers:
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due."""
-        return min((host.due_at for host in self._hosts.values()), default=math.inf)
+        return min(host.due_at for host in self._hosts.values()) if self._hosts else math.inf
 
     def run(self, now: float) -> None:
         """Start the lookups that are due."""
