@@ -160,6 +160,24 @@ def test_one_neighbour_protects_all_other_nodes_before_it_has_noticed_the_split(
     assert {peer.node_id for peer in mesh.nodes[5].inspect.peers(mesh.now) if peer.address in owners} <= node_ids
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("busy", [0, 1, 3])
+def test_possible_claims_end_with_the_split(busy):
+    config = replace(MESH, pool=Pool(0x0A000000, 25, 4), lease_time_s=900)
+    mesh = VirtualMesh(3, config)
+    mesh.arrive(0, 1, 2)
+    mesh.split(1)
+    mesh.live(400)
+    mesh.add(Node(config, random.Random(5)))
+    mesh.reboot(3, 1, is_clean=False, has_disk=False)
+    mesh.arrive(*[3] * 30)
+    mesh.split()
+    mesh.live(20)
+    mesh.arrive(*[busy] * 85)
+    mesh.live(30)
+    assert len(mesh.held()) == len(mesh.devices)
+
+
 def test_a_node_probes_an_address_before_lending_it():
     mesh = MeshWithAwakeDevices(2, replace(MESH, pool=Pool(0x0A000000, 26, 32)))
     mesh.arrive(0, 1)

@@ -126,6 +126,7 @@ class ExtensionDispatcher:
         if is_new and not peer.has_left:
             components.identity.on_peer_started(peer, now)
             components.orphans.on_restarted(peer)
+            components.peer_claims.on_peer_identified(peer, now)
             components.roster.on_peer_started(now)
             components.sightings.on_peer_started(peer)
             components.directory.on_peer_started(peer, now)

@@ -348,14 +348,20 @@ class PeerClaims(Component):
                 self._activity.on_indirect_claim(claim.owner, claim.owner_id, now, now)
                 self._silences.note_user(claim.index, claim.owner, now)
             elif claim.owner != peer.address:  # the sender's own claims go through ``on_unicast_claims``
-                self._on_relayed_claim(claim, now)
+                self._on_relayed_claim(claim, now, is_possible=message.is_possible)
         self._claimer.ensure_supply(now)
+
+    def on_peer_identified(self, peer: Peer, now: float) -> None:
+        """Drop the possible claims of a node that can now defend its blocks itself."""
+        for block in self._table.claimed_by(peer.address):
+            if block.is_possible:
+                self._free(block.index, now)
 
     def _has_met(self, node: NodeIdentity) -> bool:
         peer = self._peers.get(node)
         return node == self._context.address or (peer is not None and peer.heard_at > LONG_AGO)
 
-    def _on_relayed_claim(self, claim: HeardClaim, now: float) -> None:
+    def _on_relayed_claim(self, claim: HeardClaim, now: float, *, is_possible: bool = False) -> None:
         """Accept a relayed claim of a block without a known owner.
 
         If this node has loaded the block from its store as its own, the store may be outdated, so the block is held.
@@ -369,7 +375,7 @@ class PeerClaims(Component):
                 self._hold_disputed(block, claim.owner, now)
         elif block is None or block.state in (BlockState.TENTATIVE, BlockState.CLAIMING):
             if claim.owner != own_address:
-                self._enter_indirect_claim(claim, now)
+                self._enter_indirect_claim(claim, now, is_possible=is_possible)
             elif not self._leases.has_block(claim.index) and claim.index not in self._table.freed:
                 # This node owned the block before it lost its store, so unknown leases may run in it.
                 self._enter_indirect_claim(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
@@ -393,7 +399,7 @@ class PeerClaims(Component):
                 HeardClaim(index, max(left_s, self._context.config.block_timeout_s), owner_id, owner), now
             )
 
-    def _enter_indirect_claim(self, claim: HeardClaim, now: float) -> None:
+    def _enter_indirect_claim(self, claim: HeardClaim, now: float, *, is_possible: bool = False) -> None:
         """Record a block claim that comes from a third node, the lease store or the etcd registry."""
         closed_s = min(MAX_TIMEOUT_S, claim.closed_s)
         owner = self._activity.on_indirect_claim(claim.owner, claim.owner_id, now + closed_s, now)
@@ -402,4 +408,5 @@ class PeerClaims(Component):
         # The whole lifetime counts as slack: it keeps this node out of the block, but no lease may rely on it.
         if block.state is BlockState.CLAIMED:
             block.slack_s = float(closed_s)
+            block.is_possible = is_possible
         self._context.count("swarm.hearsay_taken")

@@ -165,10 +165,12 @@ class RelayedClaims(Component):
 
     # --- replies ----------------------------------------------------------------------------------
 
-    def send(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
+    def send(self, blocks: list[Block], peer: Peer, now: float) -> None:
         """Send a peer the owners and remaining claim lifetimes of these address blocks."""
         if self._context.has(Safeguard.GUARDIAN):
-            send_claims(self._context, peer, [self._claim(block, peer, now) for block in blocks])
+            for is_possible in (False, True):
+                claims = [self._claim(block, peer, now) for block in blocks if block.is_possible == is_possible]
+                send_claims(self._context, peer, claims, is_possible=is_possible)
 
     def _claim(self, block: Block, peer: Peer, now: float) -> HeardClaim:
         """Build the relayed claim of an address block. An orphan's former owner is named only to that owner.

@@ -184,6 +184,7 @@ class Block:
     claim_expires_at: float = 0.0
     clock_stopped_s: float = 0.0
     slack_s: float = 0.0
+    is_possible: bool = False  # the relayed claim says only that the block is in a silent node's share
     orphan_until: float = 0.0
 
     claimed_since: float = -math.inf
@@ -379,6 +380,7 @@ class BlockTable:
         block.clock_stopped_s = 0.0
         block.claim_expires_at = now + timeout_s
         block.slack_s = 0.0
+        block.is_possible = False
         self.set_expiry(block, block.claim_expires_at)
 
     def claimed_by(self, node: NodeIdentity) -> list[Block]:
