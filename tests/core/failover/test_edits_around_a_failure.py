@@ -65,6 +65,7 @@ MESH_WAITS = {
     4119: "a new node is told of a stored claim, which is longer than its owner's others",
     4169: "a node joins after an undone year and a death",
     4268: "a dead node's claim was stored before a lowering",
+    5008: "a node is retired that a new node knows only from relayed claims",
 }
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 

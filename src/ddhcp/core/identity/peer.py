@@ -194,6 +194,11 @@ class Peer:
         """Return whether a peer is unreachable on the server link and sends no beacon on a client link."""
         return self.is_unreachable and not self.has_beacon(heartbeat_s, now)
 
+    @property
+    def is_only_reported(self) -> bool:
+        """Whether this node knows the peer only as the owner in a claim, or a member of a replica set."""
+        return self.heard_at == self.awaited_until == -math.inf and not self.partner_address
+
     def can(self, capability: int) -> bool:
         """Return whether the peer has advertised any of these ``CAN_…`` capability bits."""
         return self.is_ddhcp and bool(self.capabilities & capability)

@@ -43,8 +43,7 @@ def _longest_s(waits: tuple[WaitView, ...], addresses: str) -> float:
 def _coarse_state(peer: Peer, phase: str) -> str:
     if peer.is_down and phase != INTERRUPTED.name:  # a peer that is heard again is no longer shown as down
         return "down"
-    is_only_reported = peer.heard_at == peer.awaited_until == LONG_AGO and not peer.partner_address  # by a third node
-    return "unreachable" if peer.is_unreachable or peer.has_failed or is_only_reported else "up"
+    return "unreachable" if peer.is_unreachable or peer.has_failed or peer.is_only_reported else "up"
 
 
 class RedundancyInspection(Component):

@@ -159,12 +159,10 @@ class Orphans(Component):
             return owner.restarted_at + with_margin_s(lease_s)
         claim_lifetime_s = self._context.exclusion_s(lease_s)
         until = Peers.active_until(owner, claim_lifetime_s)
-        if owner.heard_at == LONG_AGO and owner.awaited_until > LONG_AGO:  # known only from the store
-            return until
         # ``until`` covers the owner's longest claim, which may be on another block with longer leases.
-        if owner.heard_at == LONG_AGO:  # the node that has relayed the claim has allowed for the owner's lease time
+        if owner.is_only_reported:  # the node that has relayed the claim has allowed for the owner's lease time
             return min(until, block.announced_at + self._context.exclusion_s(self._times.longest_s(block.index)))
-        return min(until, owner.heard_at + claim_lifetime_s)
+        return until if owner.heard_at == LONG_AGO else min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:
         """Return until when a peer's block may be in use.
@@ -192,10 +190,11 @@ class Orphans(Component):
     def limit_estimates(self, peer: Peer, now: float) -> None:
         """Let the stored and relayed claims of a mesh node that is heard or down end within its lease time.
 
-        Such a claim allows for refreshes that this node has missed. The owner may even have released the block.
+        Such a claim allows for refreshes that this node has missed. The owner may even have released the block. For a
+        node that is only reported, this node's lease time counts: the peers that know better relay the claim again.
         """
         for block in self._table.claimed_by(peer.address):
-            if block.slack_s and known_terms(peer):
+            if block.slack_s and (known_terms(peer) or peer.is_only_reported):
                 ends_at = self._times.leases_end_at(self._times.row_of(peer.address), block.index, now)
                 if ends_at < block.claim_expires_at:
                     block.claim_expires_at = ends_at
