@@ -88,3 +88,10 @@ def test_clients_that_ignore_the_preference_are_no_sign_of_loss():
     lan = LossyLan()
     lan.selected(12, is_hasty=True)
     assert lan.selected(12) == {0, 1}
+
+
+def test_a_tie_between_advertises_is_no_sign_of_loss():
+    lan = LossyLan(has_ipv4=False)
+    lan.edit(authoritative=False)
+    for lan.sick in (0, 1):
+        assert lan.selected(8) == {lan.sick}

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Final
 
 from ...state.component import Component, State
@@ -43,10 +43,12 @@ class DeferredSolicits(Component):
         self._bytes += len(transaction.event.data)
         return True
 
-    def on_partner_selected(self, transaction: Transaction, now: float, *, was_heard: bool) -> None:
-        """Offer last if a client's Solicit was lost, or the Advertise with which this node should have won."""
+    def on_partner_selected(
+        self, transaction: Transaction, now: float, favoured: Container[bytes], *, was_heard: bool
+    ) -> None:
+        """Offer last if a client's Solicit was lost, or an Advertise that one of the ``favoured`` DUIDs must accept."""
         slot = self._last_offers.early_offer(transaction.associations[0].chaddr, now)
-        if not was_heard or (slot and self._load_balancer.is_preferred(transaction.duid, slot, now)):
+        if not was_heard or (slot and transaction.duid in favoured):
             self._last_offers.on_loss()
 
     def on_self_selected(self, transaction: Transaction, now: float) -> None:

@@ -263,7 +263,7 @@ class Server6(Component):
         self._other_servers.on_chosen(transaction, now, is_partner=is_partner)
         if is_partner and transaction.associations:
             was_heard = transaction.associations[0].chaddr in self.associations.recent
-            self._deferred.on_partner_selected(transaction, now, was_heard=was_heard)
+            self._deferred.on_partner_selected(transaction, now, self._replies.favoured, was_heard=was_heard)
         self.associations.on_other_server_chosen(transaction, now)
 
     def _on_query(self, transaction: Transaction, now: float) -> None:
