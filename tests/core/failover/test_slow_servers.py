@@ -103,6 +103,24 @@ def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick, loss,
     assert longest_wait_s(lan.come(30, then_s=3)) < 3, "before any retransmission"
 
 
+@pytest.mark.parametrize("kind", [AilingLan, AilingMesh])
+def test_the_status_counts_the_copies_that_a_lossy_link_holds_up(kind):
+    swarm = kind(2, pool=Pool(0x0A000080, 25, 32))
+    swarm.come(4, at=0, then_s=5)
+    swarm.machines[1].loss = 0.5
+    counts = []
+    for _ in range(40):
+        swarm.come(1, at=0, then_s=0)
+        copied = {lease.address for lease in swarm.nodes[1].inspect._leases}
+        earlier = [x.lease.yiaddr for x in swarm.devices.values() if x.came_at + x.waited_s < swarm.now - 4]
+        counts.append((len(set(earlier) - copied), swarm.nodes[0].inspect.redundancy(swarm.now).unreplicated))
+    assert any(missing for missing, _ in counts)
+    assert all(missing <= reported for missing, reported in counts)
+    swarm.machines[1].loss = 0
+    swarm.run_for(60)
+    assert swarm.nodes[0].inspect.redundancy(swarm.now).unreplicated == 0
+
+
 class BreakingLan(AilingLan):
     """A pair whose server link breaks just as one server has been invited to the other's new block."""
 

@@ -66,11 +66,12 @@ class RedundancyInspection(Component):
         unreplicated = leases6 = unreplicated6 = 0
         # A block that was claimed while no peer was in reach has no other member, but should have one.
         knows_candidate = any(joins_replica_sets(x) and x.address not in self._peers.retired for x in self._peers)
+        overdue = channels.overdue_blocks(now)
         for replicas in self._replica_sets.all():
             _, leased = leases.usage(replicas.index)
             leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
             leases6 += leased6
-            if self._lacks_replicas(replicas, knows_candidate=knows_candidate):
+            if replicas.index in overdue or self._lacks_replicas(replicas, knows_candidate=knows_candidate):
                 unreplicated += leased
                 unreplicated6 += leased6
         waits = self._running_waits.all(now)

@@ -62,6 +62,7 @@ class Channel:
         self.renewed: dict[Address, None] = {}  # renewals, which are not urgent and wait until ``renewals_at``
         self.renewals_at = math.inf
         self.in_flight: deque[list[BlockSection]] = deque()  # the unacknowledged segments
+        self.first_sent_at: deque[float] = deque()  # for each of those
         self.base = base  # the number of the first of those
         self.attempts = 0  # retransmissions since the last acknowledgement
         self.sent_at = now
@@ -106,11 +107,17 @@ class Channel:
             update = self.updates[index] = Update()
         return update
 
+    def add_in_flight(self, sections: list[BlockSection], now: float) -> None:
+        """Record a segment that is sent for the first time."""
+        self.in_flight.append(sections)
+        self.first_sent_at.append(now)
+
     def take_in_flight(self, up_to: int) -> list[BlockSection]:
         """Remove the sent replication segments up to that number, and return their per-block sections."""
         sections: list[BlockSection] = []
         while self.in_flight and self.base <= up_to:
             sections += self.in_flight.popleft()
+            self.first_sent_at.popleft()
             self.sent_pages.pop(self.base, None)
             self.base += 1
         return sections

@@ -46,6 +46,7 @@ MIN_MESH_PROBE_S: Final = 30.0
 MAX_MESH_PROBE_S: Final = 300.0
 MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
 MIN_PROBE_GAP_S: Final = 1.0  # minimum interval between probes of an unreachable peer that still sends
+OVERDUE_S: Final = 3.0  # after this long without acknowledgement, the status counts a copy as missing
 MAX_CHANNELS: Final = 2048
 _MAX_NUMBER: Final = 1 << 62  # a higher segment number is corrupt
 
@@ -203,6 +204,16 @@ class Channels(Component):
             if (update is not None and update.addresses) or any(section.records for section in sent):
                 return True
         return False
+
+    def overdue_blocks(self, now: float) -> set[BlockIndex]:
+        """Return the blocks whose lease records are held up on the way to a reachable peer, as on a lossy link."""
+        blocks: set[BlockIndex] = set()
+        for channel in self._channels.values():
+            if channel.in_flight and now > channel.first_sent_at[0] + OVERDUE_S and not channel.peer.is_unreachable:
+                sent = [section.first for segment in channel.in_flight for section in segment if section.records]
+                blocks.update(map(self._context.pool.index_of, sent))
+                blocks.update([index for index, update in channel.updates.items() if update.addresses])
+        return blocks
 
     def lag(self) -> int:
         """Return how many lease records wait to be sent or acknowledged."""
@@ -431,7 +442,7 @@ class Channels(Component):
     def _send_segment(self, channel: Channel, sections: list[BlockSection], now: float) -> None:
         if not channel.in_flight:
             channel.sent_at = channel.waiting_since = now
-        channel.in_flight.append(sections)
+        channel.add_in_flight(sections, now)
         self._send(channel, channel.base + len(channel.in_flight) - 1, sections, now)
 
     def _timeout_at(self, channel: Channel) -> float:
@@ -462,7 +473,7 @@ class Channels(Component):
         """Send a heartbeat or retransmit. After the last attempt, the peer becomes unreachable."""
         channel.sent_at = now
         if not channel.in_flight:
-            channel.in_flight.append([])  # an empty segment, which the peer must acknowledge
+            channel.add_in_flight([], now)  # an empty segment, which the peer must acknowledge
         elif not channel.peer.is_unreachable:
             channel.attempts += 1
             if channel.attempts >= (ATTEMPTS_AT_STOP if self._context.stopping else len(RETRY_DELAYS_S)):

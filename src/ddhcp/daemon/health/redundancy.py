@@ -175,7 +175,7 @@ def _unreplicated(view: RedundancyView) -> Finding:
     missing = [peer for peer in view.peers if peer.state != "up"]
     otherwise = "retire what will stay off" if any(x.state == "up" for x in view.peers) else "add a server"
     if not missing:
-        remedy = "See `ddhcpctl peers`."
+        remedy = "See `ddhcpctl peers`. If this lasts, check the server link for packet loss."
     elif all(peer.is_running for peer in missing):
         remedy = f"Repair the link to {labels(missing)}."
     else:
