@@ -41,6 +41,7 @@ def visit(lan, rounds, count, at=None):
 @pytest.mark.slow
 def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves(lan, a):
     staying = lan.arrive(10, at=a)
+    lan.run_for(5)  # to claim spare addresses again
     lan.stop(a)
     lan.partition()
     lan.start(a)
