@@ -26,6 +26,7 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 FLOODER = Path(__file__).parent.parent / "support" / "flooder.py"
 SO_ATTACH_FILTER = 26
 PATIENCE_S = 60
+DRAIN_S = 240  # the flood fills the queue with 16,384 hook calls, which take about a minute
 LEASE_S = 60  # a client that renews has six attempts: some are lost in the flood
 CLIENTS = 20
 SERVER_NICENESS = -15
@@ -85,7 +86,7 @@ def test_existing_clients_keep_their_leases_during_a_flood(make_mesh: Callable[[
         crowd.run(lambda: False, 1.5 * LEASE_S)
     lost = [client.mac for client in clients if any(x.reason in ("NAK", "EXPIRE") for x in client.changes)]
     assert not [(mac.hex(":"), dotted(before[mac])) for mac in lost]
-    assert crowd.run(lambda: expected_calls <= set(calls.read_text().splitlines()), PATIENCE_S), "hooks"
+    assert crowd.run(lambda: expected_calls <= set(calls.read_text().splitlines()), DRAIN_S), "hooks"
     assert before == {client.mac: client.address for client in clients}
     assert node.statistics()["dhcp.recv_pkg"] > 100 * CLIENTS, "there was a flood"
     crowd.close()
