@@ -18,6 +18,7 @@ COMMITS = {
     "0.6.0": "32aa08c1",
     "0.7.0": "4ae3c7fc",
     "0.8.0": "111b5618",
+    "0.9.0": "1324bd0f",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
