@@ -63,6 +63,7 @@ class Problem(TypedDict):
     remedies: Annotated[list[Remedy], "The commands that help, each under the condition in the text"]
     subnets: Annotated[list[str], "The first four subnets or prefix pools concerned"]
     server: Annotated[str | None, "In a check, the peer that has the problem; otherwise null"]
+    dashboard_page: Annotated[str | None, "The page of the dashboard that helps"]
 
 
 class Consequence(TypedDict):
@@ -79,6 +80,7 @@ class Attention(TypedDict):
     remedies: Annotated[list[Remedy], "The commands that help, each under the condition in the text"]
     subnets: list[str]
     consequences: Annotated[list[Consequence], "Further findings with this cause"]
+    dashboard_page: Annotated[str | None, "The page of the dashboard that helps"]
 
 
 class PoolWait(TypedDict):

@@ -5,6 +5,8 @@ import shlex
 
 import pytest
 
+from ddhcp.daemon.health.entries import entries
+from ddhcp.daemon.health.occurrences import Finding, finding
 from support.api_host import Host, problems
 from support.virtual_lan import VirtualLan
 
@@ -40,3 +42,15 @@ def test_the_remedies_of_an_outage_end_its_findings(servers, end, ended, expecte
     assert "peer-missing" not in problems(lan)
     for problem in problems(lan).values():
         recommended(problem)
+
+
+@pytest.mark.parametrize(
+    ("name", "page"), [("no-dns-server", "settings"), ("dns-not-answered", None), ("ddns-failing", None)]
+)
+def test_only_a_finding_about_a_shared_setting_leads_to_the_settings(name, page):
+    found = finding(name, "Text.")
+    assert found.as_json()["dashboard_page"] == entries([found])[0]["dashboard_page"] == page
+
+
+def test_an_unknown_finding_of_a_newer_peer_has_no_page():
+    assert Finding("peer-of-the-future", "warning", "Text.", server="attic").as_json()["dashboard_page"] is None

@@ -59,4 +59,5 @@ def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:
         "remedies": [each.as_json() for each in remedies],
         "subnets": list(cause.subnets),
         "consequences": details,
+        "dashboard_page": definition.dashboard_page,
     }

@@ -27,6 +27,16 @@ class Impact(StrEnum):
     THIS_SERVER = "this-server"  # this server does not serve some devices; at the level "failing", it serves none
 
 
+class DashboardPage(StrEnum):
+    """A page of the dashboard on which a finding can be inspected or mended. ``remedies.js`` has the link to each."""
+
+    CHANGES = "changes"
+    RESERVATIONS = "reservations"
+    SERVERS = "servers"
+    SETTINGS = "settings"  # has only the shared settings
+    SUBNETS = "subnets"
+
+
 @dataclass(frozen=True, slots=True)
 class FindingType:
     """One kind of fault or risk. :func:`.occurrences.finding` reports an occurrence, with its particulars."""
@@ -43,6 +53,7 @@ class FindingType:
     page: str = ""  # where the manual says more
     lacks_remedy: bool = False  # an occurrence's text may lack a remedy, so the status entry appends ``remedy``
     names_clients: bool = False  # the alert includes the occurrence's ``example``, which names clients
+    dashboard_page: DashboardPage | None = None
 
 
 LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down", "block-size-differs")
@@ -60,6 +71,7 @@ STATUS_FINDINGS: Final = (
         follows=("block-size-differs",),
         lacks_remedy=True,
         page="how-to/two-servers.md#when-a-server-stays-down",
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "peer-partitioned",
@@ -68,6 +80,7 @@ STATUS_FINDINGS: Final = (
         "Check the cable, key and firewall of the server link.",
         Impact.FAILOVER,
         follows=("server-link-down",),
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "leases-unreplicated",
@@ -76,6 +89,7 @@ STATUS_FINDINGS: Final = (
         "Bring back the missing server, or add one.",
         Impact.FAILOVER,
         follows=(*LOST_CONTACT, *WAITS, "nodes-missing"),
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "no-peers",
@@ -96,6 +110,7 @@ STATUS_FINDINGS: Final = (
         follows=("block-size-differs", "mesh-split"),
         is_quiet=True,  # every node reports it; only the few with copies of the leases send an alert, "peer-missing"
         page="how-to/dashboard.md#watch-a-mesh",
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "mesh-split",
@@ -105,6 +120,7 @@ STATUS_FINDINGS: Final = (
         Impact.FAILOVER,
         is_quiet=True,
         page="how-to/mesh.md#islands-and-wrong-flags",
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "peers-unanswered",
@@ -113,6 +129,7 @@ STATUS_FINDINGS: Final = (
         "Check their key, the route and the firewalls.",
         Impact.FAILOVER,
         follows=LOST_CONTACT,
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "peer-unresolved",
@@ -198,6 +215,7 @@ STATUS_FINDINGS: Final = (
         "Another server configures a common subnet differently, or a partner has another lease time.",
         "Make both configurations agree.",
         Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.CHANGES,
     ),
     FindingType(
         "settings-differ",
@@ -308,6 +326,7 @@ STATUS_FINDINGS: Final = (
         "Every served subnet admits only devices with a reservation, and there is none.",
         "Reserve addresses, or remove `reservations-only` or `only` from a subnet.",
         Impact.SOME_DEVICES,
+        dashboard_page=DashboardPage.RESERVATIONS,
     ),
     FindingType(
         "subnet-not-redundant",
@@ -317,6 +336,7 @@ STATUS_FINDINGS: Final = (
         Impact.FAILOVER,
         follows=LOST_CONTACT,
         page="how-to/troubleshooting.md#would-failover-work",
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "router-not-redundant",
@@ -333,6 +353,7 @@ STATUS_FINDINGS: Final = (
         "Add the relay agent to its subnet's `relays`.",
         Impact.SOME_DEVICES,
         page="how-to/relays.md",
+        dashboard_page=DashboardPage.SUBNETS,
     ),
     # --- interfaces
     FindingType(
@@ -357,6 +378,7 @@ STATUS_FINDINGS: Final = (
         "No subnet matches a client interface; for DHCPv6, only while an IPv6 subnet is served nowhere.",
         "Add a subnet for the interface.",
         Impact.SOME_DEVICES,
+        dashboard_page=DashboardPage.SUBNETS,
     ),
     FindingType(
         "policy-missing",
@@ -468,6 +490,7 @@ STATUS_FINDINGS: Final = (
         "Check `registry.address`, the routes, key and firewalls.",
         Impact.FAILOVER,
         follows=LOST_CONTACT,
+        dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
         "rotation-unfinished",
@@ -489,6 +512,7 @@ STATUS_FINDINGS: Final = (
         "Entries of the shared configuration are invalid on this server, and are ignored.",
         "Correct the entries that `ddhcpctl config status` lists.",
         Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.CHANGES,
     ),
     FindingType(
         "config-conflict",
@@ -497,6 +521,7 @@ STATUS_FINDINGS: Final = (
         "Compare both with `ddhcpctl config status`.",
         Impact.NONE,
         page="how-to/shared-configuration.md#concurrent-edits",
+        dashboard_page=DashboardPage.CHANGES,
     ),
     FindingType(
         "reservations-overruled",
@@ -504,6 +529,7 @@ STATUS_FINDINGS: Final = (
         "A shared reservation conflicts with this server's file or another reservation.",
         "Remove one of the two.",
         Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.RESERVATIONS,
     ),
     FindingType(
         "own-reservations-invalid",
@@ -584,7 +610,12 @@ CHECK_FINDINGS: Final = (
         Impact.WRONG_ANSWERS,
     ),
     FindingType(
-        "no-router", "No router", "The clients of a subnet get no router.", "Set `routers`.", Impact.WRONG_ANSWERS
+        "no-router",
+        "No router",
+        "The clients of a subnet get no router.",
+        "Set `routers`.",
+        Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.SETTINGS,
     ),
     FindingType(
         "router-outside-subnet",
@@ -592,6 +623,7 @@ CHECK_FINDINGS: Final = (
         "Clients get a router outside their network.",
         "Correct `routers`.",
         Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.SETTINGS,
     ),
     FindingType(
         "router-silent",
@@ -599,6 +631,7 @@ CHECK_FINDINGS: Final = (
         "No host answers ARP for a router's address.",
         "Start the router, or correct `routers`.",
         Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.SETTINGS,
     ),
     FindingType(
         "no-dns-server",
@@ -606,6 +639,7 @@ CHECK_FINDINGS: Final = (
         "The clients of a subnet get no DNS server.",
         "Set `dns-servers`.",
         Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.SETTINGS,
     ),
     FindingType(
         "dns-failing",
@@ -613,6 +647,7 @@ CHECK_FINDINGS: Final = (
         "A DNS server of the clients does not resolve `example.com`.",
         "Repair that server, or correct `dns-servers`.",
         Impact.WRONG_ANSWERS,
+        dashboard_page=DashboardPage.SETTINGS,
     ),
     FindingType(
         "dns-not-redundant",
@@ -620,6 +655,7 @@ CHECK_FINDINGS: Final = (
         "All DNS servers of the clients run on one DHCP server.",
         "Add a second one to `dns-servers`.",
         Impact.FAILOVER,
+        dashboard_page=DashboardPage.SETTINGS,
     ),
     FindingType(
         "directory-writable",

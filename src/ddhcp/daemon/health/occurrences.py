@@ -38,6 +38,7 @@ class Finding:
     def as_json(self) -> replies.Problem:
         """Return the finding in the API's format."""
         text = f"{self.text} {self.example}".rstrip()
+        definition = FINDINGS.get(self.name)  # in a check, a newer peer may report an unknown finding
         return {
             "name": self.name,
             "level": self.level,
@@ -46,6 +47,7 @@ class Finding:
             "remedies": [each.as_json() for each in self.remedies],
             "subnets": list(self.subnets),
             "server": self.server,
+            "dashboard_page": definition.dashboard_page if definition else None,
         }
 
 

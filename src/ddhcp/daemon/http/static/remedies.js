@@ -43,14 +43,14 @@ const COMMANDS = {
   }),
 };
 
-// The pages on which problems are mended, by a part of the problem's name.
-const PAGES = [
-  [/^config-|plans-differ/, href("changes"), "Open the changes"],
-  [/^reservations-/, href("devices", "", { show: "reserved" }), "Open the reservations"],
-  [/^interface-unserved|^relay-/, href("subnets"), "Open the subnets"],
-  [/dns-|no-router$|router-outside|router-silent/, href("settings"), "Open the settings"],
-  [/^peer|^nodes-|^mesh-|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
-];
+// The link for each `DashboardPage` of daemon/health/findings.py.
+const PAGES = {
+  changes: href("changes"),
+  reservations: href("devices", "", { show: "reserved" }),
+  servers: href("servers"),
+  settings: href("settings"),
+  subnets: href("subnets"),
+};
 
 export function Remedy({ command, node, values, isSmall }) {
   const { path, ...change } = COMMANDS[command](node, values);
@@ -61,9 +61,8 @@ export function Remedy({ command, node, values, isSmall }) {
 }
 
 // `networks`: the subnets that have a page.
-export function Problem({ problem: { name, level, title, text, remedies, subnets, consequences = [] }, networks }) {
+export function Problem({ problem: { level, title, text, remedies, subnets, dashboard_page: page, consequences = [] }, networks }) {
   const named = subnets.filter((network) => networks.includes(network)).slice(0, MAX_LINKS);
-  const [, page, link] = PAGES.find(([names]) => names.test(name)) ?? [];
   return html`
     <li class="problem" data-level=${level}>
       <strong><span>${level}</span>${title && `: ${title}`}</strong>
@@ -76,7 +75,7 @@ export function Problem({ problem: { name, level, title, text, remedies, subnets
       <div class="tools">
         ${remedies.map((remedy) => html`<${Remedy} ...${remedy} />`)}
         ${named.map((network) => html`<a class="button" href=${href("subnets", network)}>Open ${network}</a>`)}
-        ${page && html`<a class="button" href=${page}>${link}</a>`}
+        ${page && html`<a class="button" href=${PAGES[page]}>Open the ${page}</a>`}
       </div>
     </li>`;
 }
