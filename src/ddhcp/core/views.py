@@ -120,7 +120,8 @@ class ReplicaPeerView:
     ``is_heard``: it does not acknowledge this node's messages, but its own messages arrive.
     ``phase``: its state in the table of ``docs/reference/failover.md``.
     ``ends_s``: seconds until that state, or the wait for its leases, ends by itself; None if it does not.
-    ``sooner``: always empty; it remains for programs that were written for version 0.8.
+    ``sooner``: the subnets in which it counts as down before ``ends_s``, each with the seconds left or 0.
+    ``is_slow``: it has reported a slow disk or CPU.
     ``locator``: its present address. ``withholds_s``: if the peer runs, the seconds until its own last wait ends.
     """
 
@@ -136,6 +137,7 @@ class ReplicaPeerView:
     is_heard: bool = False
     withholds_s: float = 0.0
     sooner: tuple[tuple[str, float], ...] = ()
+    is_slow: bool = False
 
     @property
     def is_running(self) -> bool:

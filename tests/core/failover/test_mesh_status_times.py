@@ -48,12 +48,12 @@ def test_a_class_with_longer_leases_does_not_lengthen_the_timer_that_is_shown(no
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
-def test_the_status_allows_for_the_timer_of_another_survivor(nodes):
+def test_the_status_says_whose_timer_it_shows(nodes):
     mesh = lived_in(nodes)
     mesh.stopped.add(0)
     mesh.run_for(SHORT_S)
     (dead,) = [peer for peer in Host(mesh, 1).ask("status")["redundancy"]["peers"] if peer["state"] != "up"]
-    assert dead["at_end"].startswith("At the latest")
+    assert dead["at_end"].startswith("This server")
 
 
 @pytest.mark.parametrize(("how", "lost_s"), [(restart_cleanly, 10), (restart, MAX_SILENCE_STEP_S + MESH_CHECK_S)])

@@ -211,12 +211,13 @@ def test_a_raise_after_a_death_moves_no_takeover():
     assert served(mesh, down_at) == served_without_an_edit(kill)
 
 
-def test_the_status_names_the_last_timer_of_all_subnets():
+def test_the_status_names_the_timer_of_each_subnet():
     mesh = Mesh()
     down_at = kill(mesh)
     mesh.live_until(mesh.now + 700)
     (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
-    assert mesh.now + dead.ends_s == pytest.approx(max(down_at.values()), abs=MARGIN_S)
+    named = [mesh.now + left_s for left_s in [*dict(dead.sooner).values(), dead.ends_s]]
+    assert named == pytest.approx(sorted(set(down_at.values())), abs=MARGIN_S)
 
 
 def test_a_forecast_names_the_timer_of_its_own_subnet():

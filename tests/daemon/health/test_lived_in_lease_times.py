@@ -197,6 +197,7 @@ def test_a_lease_time_that_the_dead_server_never_granted_moves_no_takeover(build
     (partner,) = site.nodes[0].inspect.redundancy(site.now).peers
     guests_down_at = site.now - partner.silent_s + 2 * GUEST_S + 100
     down_at = site.now - partner.silent_s + 2 * SHORT_S + 100
+    assert dict(partner.sooner) == {POOLS[GUESTS]: near(guests_down_at - site.now)}
     assert partner.ends_s == near(down_at - site.now)
 
     check_timer(site, guests_down_at, [POOLS[GUESTS]], guests_served_at)

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import dotted
+from ddhcp.core.policy import Network, Policy, Profile, Subnet
 from ddhcp.ctl import views_status
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.runtime.deferred import Deferred
@@ -36,9 +37,18 @@ def lan():
 
 
 def test_the_status_says_what_happens_when_a_phase_ends(lan, capsys):
-    assert "At the latest, that server is declared down in " in shown(Host(lan, 0).ask("status"), capsys)
+    assert "This server declares it down in " in shown(Host(lan, 0).ask("status"), capsys)
     declare_down(lan)
-    assert "The takeover is in " in shown(Host(lan, 0).ask("status"), capsys)
+    assert "The takeover is complete in " in shown(Host(lan, 0).ask("status"), capsys)
+
+
+def test_a_takeover_is_dated_by_the_subnet_with_the_shortest_leases(capsys):
+    guests = Subnet(Network(0x0A000000, 24), profile=Profile(lease_time_s=3600))
+    lan = VirtualLan(lease_time_s=7 * 86400, policy=Policy(subnets=(Subnet(Network(0x0A001400, 24)), guests)))
+    lan.kill(1)
+    assert "In 10.0.0.0/24, it counts as down in 2h 00m" in shown(Host(lan, 0).ask("status"), capsys)
+    lan.run_for(7300)
+    assert "In 10.0.0.0/24, it already counts as down" in problems(lan)["peer-missing"]["text"]
 
 
 def test_an_unconfirmed_partner_is_not_shown_as_up(lan, capsys):

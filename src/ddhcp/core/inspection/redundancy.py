@@ -16,7 +16,7 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ..authority.partners import DOWN, INTERRUPTED, LATE_S, NORMAL
 from ..authority.waits import ALL_FREE, OWN_FREE, PARTNERS_FREE, REASONS
-from ..compat.capabilities import joins_replica_sets
+from ..compat.capabilities import is_slow, joins_replica_sets
 from ..config import NEVER
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
@@ -66,12 +66,12 @@ class RedundancyInspection(Component):
         unreplicated = leases6 = unreplicated6 = 0
         # A block that was claimed while no peer was in reach has no other member, but should have one.
         knows_candidate = any(joins_replica_sets(x) and x.address not in self._peers.retired for x in self._peers)
-        overdue = channels.overdue_blocks(now)
+        held_up = channels.held_up_blocks(now)
         for replicas in self._replica_sets.all():
             _, leased = leases.usage(replicas.index)
             leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
             leases6 += leased6
-            if replicas.index in overdue or self._lacks_replicas(replicas, knows_candidate=knows_candidate):
+            if replicas.index in held_up or self._lacks_replicas(replicas, knows_candidate=knows_candidate):
                 unreplicated += leased
                 unreplicated6 += leased6
         waits = self._running_waits.all(now)
@@ -148,7 +148,21 @@ class RedundancyInspection(Component):
             locator=context.transport.locator(peer.address),
             is_heard=is_heard and state == "unreachable",
             withholds_s=self._running_waits.of_partner(peer.address, now) if state == "up" else 0.0,
+            sooner=self._sooner_timers(peer, now) if state == "unreachable" else (),
+            is_slow=is_slow(peer),
         )
+
+    def _sooner_timers(self, peer: Peer, now: float) -> tuple[tuple[str, float], ...]:
+        """Return the subnets whose shorter leases give a missing peer a shorter timer, the earliest first."""
+        sets = self._replica_sets.all() if peer.partner_address else self._replica_sets.shared_with(peer.address)
+        # Blocks with the same scopes have the same timer, so one stands for all.
+        blocks = {tuple(self._leases.plan.scopes_in(each.index)): each.index for each in sets}
+        last_at = self._down_everywhere_at(peer, now)
+        left_s: dict[str, float] = {}
+        for down_at, scopes in sorted((self._forecast.down_at(peer, blocks[x], now), x) for x in blocks):
+            for scope in scopes if down_at < last_at else ():
+                left_s.setdefault(self._running_waits.subnet_of(scope), max(0.0, down_at - now))
+        return tuple(left_s.items())
 
     def _phase(self, peer: Peer, now: float) -> str:
         """Name a peer's state. For a reachable one this takes time for each shared block."""
@@ -176,6 +190,9 @@ class RedundancyInspection(Component):
             return self._recovered_at(peer)
         if phase != NORMAL.name and now < self._standing.ends_at < math.inf:
             return self._standing.ends_at  # this node is back from an absence, and waits for its partners until then
+        return self._down_everywhere_at(peer, now)
+
+    def _down_everywhere_at(self, peer: Peer, now: float) -> float:
         if peer.partner_address or not peer.is_unreachable:
             return self._forecast.down_at(peer, None, now)
         shared = self._replica_sets.shared_with(peer.address)  # a mesh node has only the timers of its replica sets

@@ -56,8 +56,7 @@ class Sightings(Component):
     def on_reported(self, event: SightingsReported, now: float) -> None:
         """Record a peer's sightings of the nodes that this node has not heard itself."""
         for each in event.sightings:
-            peer = self._peers.get(each.node)
-            if each.node == self._context.address or (peer is not None and peer.heard_at > LONG_AGO):
+            if each.node == self._context.address or self._peers.has_heard(each.node):
                 continue
             if not each.name:
                 self.note_retired(each.node, now - each.age_s)

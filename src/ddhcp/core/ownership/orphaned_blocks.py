@@ -44,7 +44,7 @@ URGENCY = 8  # divides the adoption delays if the block has clients
 FORWARD_TIMEOUT_S = 4.0  # the longest time for which a forwarded request is retried
 BATCH_S = 0.1  # adoptions within this time share one INQUIRE
 MAX_AT_ONCE = 256  # adoptions per batch, which bounds the delay for clients
-REPLICA_HEAD_START_S = 2.0  # head start for the nodes that store an orphan's leases
+REPLICAS_FIRST_S = 2.0  # the nodes that store an orphan's leases may adopt it so much sooner
 SUCCESSION_S = 12.0  # how long after claim expiry clients wait for a new owner
 MAX_AWAITED = 1024  # blocks that clients can wait for; other clients have to retransmit
 
@@ -242,7 +242,7 @@ class Orphans(Component):
         self._context.count("swarm.blocks_orphaned")
         self._context.log(logging.INFO, "block-orphaned", block=block.index, seconds=int(block.orphan_until - now))
         self._table.set_expiry(block, block.orphan_until)
-        wait_s = REPLICA_HEAD_START_S if self._has_replicas_elsewhere(block, now) else 0.0
+        wait_s = REPLICAS_FIRST_S if self._has_replicas_elsewhere(block, now) else 0.0
         self._schedule_adoption(block, now, is_urgent=self._has_clients(block.index, now), wait_s=wait_s)
 
     def _stores_running_leases(self, index: BlockIndex, now: float) -> bool:
@@ -322,8 +322,8 @@ class Orphans(Component):
         if block is not None and block.state is BlockState.ORPHAN:
             if not self._has_replicas_elsewhere(block, now):
                 self._adopt(index, now)
-            elif now + REPLICA_HEAD_START_S < self._adoptions.at(index):  # replicas go first
-                self._adoptions.set(index, now + REPLICA_HEAD_START_S)
+            elif now + REPLICAS_FIRST_S < self._adoptions.at(index):  # replicas go first
+                self._adoptions.set(index, now + REPLICAS_FIRST_S)
         return True
 
     def _has_replicas_elsewhere(self, block: Block, now: float) -> bool:

@@ -21,7 +21,6 @@ from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity
 from ...swarm import Claim, HeardClaim, Hearsay
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
-from ..instants import LONG_AGO
 from ..membership.peer_activity import PeerActivity
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredClaim, StoredPeer
@@ -342,7 +341,7 @@ class PeerClaims(Component):
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
-            elif message.is_possible and self._has_met(claim.owner):
+            elif message.is_possible and (claim.owner == self._context.address or self._peers.has_heard(claim.owner)):
                 continue  # the two nodes' shares do not overlap
             elif claim.closed_s == NOTICE_S:
                 self._activity.on_indirect_claim(claim.owner, claim.owner_id, now, now)
@@ -356,10 +355,6 @@ class PeerClaims(Component):
         for block in self._table.claimed_by(peer.address):
             if block.is_possible:
                 self._free(block.index, now)
-
-    def _has_met(self, node: NodeIdentity) -> bool:
-        peer = self._peers.get(node)
-        return node == self._context.address or (peer is not None and peer.heard_at > LONG_AGO)
 
     def _on_relayed_claim(self, claim: HeardClaim, now: float, *, is_possible: bool = False) -> None:
         """Accept a relayed claim of a block without a known owner.

@@ -24,6 +24,7 @@ from ...swarm.sync import BlockSection, Sync
 from ..compat.capabilities import tells_terms
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
+from ..pool import Pool
 from ..state.blocks import TRANSIT_S
 from ..state.terms import Seconds
 
@@ -106,6 +107,11 @@ class Channel:
         if update is None:
             update = self.updates[index] = Update()
         return update
+
+    def undelivered(self, blocks: set[BlockIndex], pool: Pool) -> set[BlockIndex]:
+        """Return those of ``blocks`` whose changed lease records are queued or unacknowledged."""
+        sent = {pool.index_of(section.first) for segment in self.in_flight for section in segment if section.records}
+        return {index for index in blocks if index in sent or (index in self.updates and self.updates[index].addresses)}
 
     def add_in_flight(self, sections: list[BlockSection], now: float) -> None:
         """Record a segment that is sent for the first time."""

@@ -46,7 +46,7 @@ MIN_MESH_PROBE_S: Final = 30.0
 MAX_MESH_PROBE_S: Final = 300.0
 MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
 MIN_PROBE_GAP_S: Final = 1.0  # minimum interval between probes of an unreachable peer that still sends
-OVERDUE_S: Final = 3.0  # after this long without acknowledgement, the status counts a copy as missing
+HELD_UP_S: Final = 3.0  # after this long without acknowledgement, the status counts a copy as missing
 MAX_CHANNELS: Final = 2048
 _MAX_NUMBER: Final = 1 << 62  # a higher segment number is corrupt
 
@@ -194,25 +194,16 @@ class Channels(Component):
 
     def has_undelivered(self, replicas: ReplicaSet) -> bool:
         """Return whether a replica has yet to acknowledge changed lease records of an address block."""
-        first = self._context.pool.first_address(replicas.index)
-        for peer in replicas.peers:
-            channel = self._channels.get(peer.address)
-            if channel is None:
-                continue
-            update = channel.updates.get(replicas.index)
-            sent = (section for segment in channel.in_flight for section in segment if section.first == first)
-            if (update is not None and update.addresses) or any(section.records for section in sent):
-                return True
-        return False
+        channels = [self._channels.get(peer.address) for peer in replicas.peers]
+        return any(each.undelivered({replicas.index}, self._context.pool) for each in channels if each is not None)
 
-    def overdue_blocks(self, now: float) -> set[BlockIndex]:
+    def held_up_blocks(self, now: float) -> set[BlockIndex]:
         """Return the blocks whose lease records are held up on the way to a reachable peer, as on a lossy link."""
         blocks: set[BlockIndex] = set()
         for channel in self._channels.values():
-            if channel.in_flight and now > channel.first_sent_at[0] + OVERDUE_S and not channel.peer.is_unreachable:
-                sent = [section.first for segment in channel.in_flight for section in segment if section.records]
-                blocks.update(map(self._context.pool.index_of, sent))
-                blocks.update([index for index, update in channel.updates.items() if update.addresses])
+            if channel.in_flight and now > channel.first_sent_at[0] + HELD_UP_S and not channel.peer.is_unreachable:
+                shared = {each.index for each in self._replica_sets.shared_with(channel.peer.address)}
+                blocks |= channel.undelivered(shared, self._context.pool)
         return blocks
 
     def lag(self) -> int:

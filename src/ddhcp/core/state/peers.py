@@ -347,6 +347,11 @@ class Peers:
         """Return whether a peer runs ddhcp, did so according to the lease store, or has never been seen directly."""
         return peer.is_ddhcp or peer.awaited_until > now or peer.heard_at == LONG_AGO
 
+    def has_heard(self, address: NodeIdentity) -> bool:
+        """Return whether a message of that node has arrived since this node's start."""
+        peer = self._peers.get(address)
+        return peer is not None and peer.heard_at > LONG_AGO
+
     def get(self, address: NodeIdentity) -> Peer | None:
         """Return the peer at ``address``, if it is known."""
         return self._peers.get(address)

@@ -43,6 +43,11 @@ _MEANINGS = {
     RECOVERING: "One of the two lost lease records, so the free addresses that it had are withheld.",
 }
 PHASES = tuple(_MEANINGS)
+_BROKEN_LINK = (
+    "The server link is broken, at least in one direction: check the cable, the key and the firewall (UDP 1234 and "
+    "1235 over IPv6, or swarm.routed-port)."
+)
+_TOO_SLOW = "That server reports a slow disk or CPU: repair the machine, reduce its load, or stop ddhcp there."
 _DEMOTED = " Until then this server serves no new client, as its partner may have leased any free address."
 
 
@@ -125,19 +130,29 @@ def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
         return "It has served without this server, which renews its own leases and serves no new client."
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
         return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
-    return _MEANINGS[peer.phase]
+    return _MEANINGS[peer.phase] + _sooner_timers(peer)
+
+
+def _sooner_timers(peer: ReplicaPeerView) -> str:
+    """Say where a takeover has begun, and where the next begins. Beyond a cut link, it can give duplicates."""
+    begun = [subnet for subnet, left_s in peer.sooner if not left_s]
+    text = f" In {listed(begun)}, it already counts as down." if begun else ""
+    if next_s := min((left_s for _, left_s in peer.sooner if left_s), default=0.0):
+        subnets = [subnet for subnet, left_s in peer.sooner if left_s == next_s]
+        text += f" In {listed(subnets)}, it counts as down in {duration(int(next_s))}."
+    return text
 
 
 def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
-    """Say what happens after ``peer.ends_s``. The caller appends the time: "The takeover is in 5m"."""
+    """Say what happens after ``peer.ends_s``. The caller appends the time: "The takeover is complete in 5m"."""
     if peer.ends_s is None:
         return None
     if peer.phase == DOWN.name:
-        return "The takeover is"
+        return "The takeover is complete"
     if peer.phase == RECOVERING:
         return "Those addresses are usable again"
     if not view.unconfirmed_s:
-        return "At the latest, that server is declared down"  # sooner by another server, or where leases are shorter
+        return "Elsewhere, this server declares it down" if peer.sooner else "This server declares it down"
     return "The wait for that server ends"
 
 
@@ -176,6 +191,8 @@ def _unreplicated(view: RedundancyView) -> Finding:
     otherwise = "retire what will stay off" if any(x.state == "up" for x in view.peers) else "add a server"
     if not missing:
         remedy = "See `ddhcpctl peers`. If this lasts, check the server link for packet loss."
+    elif all(peer.is_running and peer.is_slow for peer in missing):
+        remedy = f"The copies on {labels(missing)} are late."
     elif all(peer.is_running for peer in missing):
         remedy = f"Repair the link to {labels(missing)}."
     else:
@@ -188,10 +205,10 @@ def _unreplicated(view: RedundancyView) -> Finding:
 def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Finding]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
     if cut_off := [peer for peer in unreachable if peer.is_running]:
+        cause = _TOO_SLOW if all(peer.is_slow for peer in cut_off) else _BROKEN_LINK
         yield finding(
             "peer-partitioned",
-            f"Running, but not replicating: {labels(cut_off)}. The server link is broken, at least in one direction: "
-            "check the cable, the key and the firewall (UDP 1234 and 1235 over IPv6, or swarm.routed-port)."
+            f"Running, but not replicating: {labels(cut_off)}. {cause}"
             f"{_DEMOTED if view.standing == DEMOTED.name else ''}",
             subjects=map(label, cut_off),
         )
@@ -206,7 +223,7 @@ def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Fin
         outlook, remedies = _outlook(latest, view, node.inspect.forecast.of_takeover([], None, now))
         yield finding(
             "peer-missing",
-            f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}. {outlook}",
+            f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}.{_sooner_timers(latest)} {outlook}",
             remedies=remedies,
             subjects=map(label, silent),
             impact=Impact.KNOWN_DEVICES if refuses_unknown_leases else None,
