@@ -331,7 +331,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: Server too slow"
-          description: "The disk or the CPU is so slow that clients wait for seconds. A server with a healthy partner gives way. Check the disk and the machine's load."
+          description: "The disk or the CPU is so slow that clients wait for seconds. A quicker partner offers first. Check the disk and the machine's load."
       - alert: DdhcpDiskNearlyFull
         expr: ddhcp_problem{name="disk-nearly-full"} == 1 unless on (job, instance) ddhcp_problem{name=~"store-failing"} == 1
         for: 5m

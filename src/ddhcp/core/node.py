@@ -50,7 +50,7 @@ from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from .state.absence import Cause
 from .state.blocks import UNKNOWN_ADDRESS, BlockState
 from .state.decision_log import Decisions
-from .state.internal_events import PeerChanged
+from .state.internal_events import AddressesFree, PeerChanged
 from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
 
@@ -114,8 +114,8 @@ class Node:
             e.RetirePeer: self._on_retire_peer,
             e.EndWaits: self._on_end_waits,
             e.PeersNamed: self._on_peers_named,
-            e.StoreHealth: components.giving_way.on_store_health,
-            e.Slowness: components.giving_way.on_slowness,
+            e.StoreHealth: self._on_store_health,
+            e.Slowness: self._on_slowness,
             e.SendFailed: self._on_send_failed,
             e.RegistryAnswered: self._on_registry_answered,
             e.ClockStoodStill: self._on_clock_stood_still,
@@ -280,6 +280,25 @@ class Node:
     def _on_send_failed(self, event: e.SendFailed, now: float) -> None:
         if not self._context.has_partner:  # with a partner this counts as a partition, in which both keep serving
             self._ownership.send_failed(event.left, now)
+
+    def _on_store_health(self, event: e.StoreHealth, now: float) -> None:
+        """Note whether commits succeed. A node with a partner is silent while they fail, and rejoins afterwards."""
+        components = self._components
+        context = self._context
+        was_muted = context.is_muted
+        context.can_commit = event.is_writable
+        if was_muted and not context.is_muted:
+            components.join_swarm(now)
+            components.absences.on_absence(Cause.STORE_REPAIRED, now)
+        components.supervisor.review_all()
+        context.internal_events.append(AddressesFree())
+
+    def _on_slowness(self, event: e.Slowness, now: float) -> None:
+        self._context.is_slow = event.is_slow
+        self._context.commit_s = event.commit_s
+        if not self._context.stopping:
+            for address in self._peers.partners:  # HELLOs tell both sides which server should offer last
+                self._components.discovery.probe(address)
 
     def _on_declare_peer_down(self, event: e.DeclarePeerDown, now: float) -> None:
         peer = self._peers.get(event.address)

@@ -61,7 +61,6 @@ from .failover.address_balancing import AddressBalancer
 from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
 from .failover.first_contact import FirstContact
-from .failover.giving_way import GivingWay
 from .failover.handover import Handover
 from .failover.lowered_terms import LoweredTerms
 from .failover.own_identity import OwnIdentity
@@ -228,7 +227,6 @@ class Components(State):
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
         )
-        self.giving_way = GivingWay(self, discovery, self.absences, self.supervisor, self.join_swarm)
         self.lowered_terms = LoweredTerms(self, channels, publisher, orphans)
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
         self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)
@@ -324,7 +322,6 @@ class Components(State):
         )  # fmt: skip
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.other_sizes, self.identity, self.absences, roster, ack_gate, detector,
-            self.giving_way,
             balancer, discovery, self.subnet_exchange, self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, while_linked,

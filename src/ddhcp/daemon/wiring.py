@@ -309,7 +309,7 @@ class Parts:
             store="sqlite" if self.store.is_durable else "memory",
             dhcp6=self.links.dhcp6_status(),
             addresses=self._addresses.of_clients(),
-            store_error=runner.store_error or (runner.slowness if self.node.inspect.is_muted else None),
+            store_error=runner.store_error,
             slowness=runner.slowness,
             only_renews=runner.store_error == ONLY_RENEWALS,
             is_broken=self.guarded.is_broken,

@@ -53,7 +53,7 @@ def with_noticed_loss(sick=0, ways="in"):
 
 
 @pytest.mark.parametrize("sick", [0, 1])
-@pytest.mark.parametrize("ways", ["in out", "in", "out"])
+@pytest.mark.parametrize("ways", ["in out", "in"])
 def test_new_clients_select_the_healthy_server(ways, sick):
     assert with_noticed_loss(sick, ways).selected(24) == {1 - sick}
 
@@ -84,14 +84,13 @@ def test_only_one_client_waits_for_a_dead_partner():
     assert lan.now < began_at + 1
 
 
+def test_lost_advertises_leave_the_pair_balanced():
+    lan = with_noticed_loss(ways="out")
+    lan.lossy_ways = ()
+    assert lan.selected(12) == {0, 1}
+
+
 def test_clients_that_ignore_the_preference_are_no_sign_of_loss():
     lan = LossyLan()
     lan.selected(12, is_hasty=True)
     assert lan.selected(12) == {0, 1}
-
-
-def test_a_tie_between_advertises_is_no_sign_of_loss():
-    lan = LossyLan(has_ipv4=False)
-    lan.edit(authoritative=False)
-    for lan.sick in (0, 1):
-        assert lan.selected(8) == {lan.sick}

@@ -1,4 +1,4 @@
-"""Beside a server that is only half broken, devices get what they would get beside a dead one."""
+"""Devices are served beside a server that is only half broken."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.clients.admission.last_offers import LAST_AFTER_LOSS
-from ddhcp.core.clients.admission.load_balancing import DEFER_S, SKIPS_AFTER_LOSS
+from ddhcp.core.clients.admission.load_balancing import DEFER_S
 from ddhcp.core.state.lease import SELF
 from ddhcp.daemon.runtime.starvation import Starvation
 from ddhcp.dhcp import constants as c
 from support.ailing_swarm import AilingLan, AilingMesh
+from support.api_host import problems
 from support.virtual_lan import FIRST_SERVER
 
 FAULTS = {
@@ -48,18 +49,33 @@ def longest_wait_s(devices):
     return max(device.waited_s for device in devices)
 
 
-def muted(lan):
-    return [number for number, node in enumerate(lan.nodes) if node.inspect.is_muted]
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("sick", [0, 1])
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", [each for each in FAULTS if each != "long pauses"])
 def test_newcomers_get_the_free_addresses_of_a_sick_partner(fault, sick):
     lan = pair()
     FAULTS[fault](lan.machines[sick])
     assert longest_wait_s(lan.come(45, gap_s=3, then_s=70)) < 70
     assert lan.losses() == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sick", [0, 1])
+def test_a_nearly_frozen_partner_keeps_its_free_addresses_until_it_is_switched_off(sick):
+    lan = pair()
+    FAULTS["long pauses"](lan.machines[sick])
+    assert longest_wait_s(lan.come(15, gap_s=3, then_s=10)) < 10
+    lan.stopped.add(sick)
+    assert longest_wait_s(lan.come(30, gap_s=3, then_s=70)) < 70
+    assert lan.losses() == 0
+
+
+def test_the_partner_of_a_slow_server_does_not_blame_the_link():
+    lan = pair()
+    lan.machines[1].sync_s = 9
+    texts = [problems(lan).get("peer-partitioned", {}).get("text") for _ in range(12) if lan.come(1, then_s=2)]
+    assert any(texts)
+    assert all("slow disk" in text for text in texts if text)
 
 
 def chosen_servers(lan):
@@ -91,7 +107,7 @@ def lose_an_offer(lan, number):
     del lan._note_ack
 
 
-@pytest.mark.parametrize("ways", ["in out", "out"])
+@pytest.mark.parametrize("ways", ["in out", "in"])
 @pytest.mark.parametrize("has_sync_cable", [False, True])
 @pytest.mark.parametrize(("sick", "loss"), [(0, 0.5), (1, 0.5), (1, 0.8)])
 def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick, loss, has_sync_cable, ways):
@@ -170,14 +186,11 @@ def test_a_device_starts_over_at_the_partner_if_its_server_dies_after_the_offer(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sick", [0, 1])
-@pytest.mark.parametrize("lose", [miss_a_discover, lose_an_offer])
-def test_one_lost_message_delays_few_devices_and_the_server_returns_by_itself(lose, sick):
+def test_after_one_lost_discover_the_server_returns_by_itself(sick):
     lan = LargeLan()
-    lose(lan, sick)
+    miss_a_discover(lan, sick)
     devices = lan.come(LAST_AFTER_LOSS, then_s=2)
     assert {device.lease.server_identifier - FIRST_SERVER for device in devices} == {1 - sick}
-    assert sum(device.waited_s > DEFER_S for device in devices) < len(devices) / SKIPS_AFTER_LOSS
-    lan.come(3 * SKIPS_AFTER_LOSS, then_s=2)
     lan.answers.clear()
     assert chosen_servers(lan) == {0, 1}
     assert [answer.message.message_type for answer in lan.answers] == [c.OFFER, c.ACK] * 8
@@ -191,12 +204,14 @@ def test_devices_that_collect_offers_for_a_second_make_neither_server_offer_last
 
 
 @pytest.mark.parametrize("sick", [0, 1])
-def test_a_restart_after_the_repair_lets_a_server_offer_first_again(sick):
+def test_a_lost_offer_leaves_the_pair_balanced_and_quick(sick):
     lan = AilingLan(2)
     lose_an_offer(lan, sick)
-    lan.restart(sick)
-    lan.run_for(30)
-    assert chosen_servers(lan) == {0, 1}
+    lan.answers.clear()
+    devices = lan.come(8, then_s=2)
+    assert len({device.lease.server_identifier for device in devices}) == 2
+    assert longest_wait_s(devices) < DEFER_S, "a foreign server would win a device that waits"
+    assert [answer.message.message_type for answer in lan.answers] == [c.OFFER, c.ACK] * 8
 
 
 def test_two_servers_that_missed_a_discover_do_not_keep_waiting_for_each_other():
@@ -251,7 +266,7 @@ def test_the_quicker_of_two_slow_partners_serves_the_newcomers(slower):
 
 
 @pytest.mark.parametrize("slower", [0, 1])
-def test_a_server_does_not_give_way_to_a_slower_partner_that_notices_later(slower):
+def test_a_slower_partner_that_notices_later_gets_no_newcomers(slower):
     lan = AilingLan(2, pool=Pool(0x0A000080, 25, 32))
     lan.machines[slower].sync_s, lan.machines[1 - slower].sync_s = 7, 3
     lan.come(4, at=1 - slower, then_s=4)
@@ -270,13 +285,23 @@ def test_a_slow_disk_delays_an_ack_by_one_commit_and_the_renewal_has_the_full_ti
     assert {device.lease.lease_time_s for device in devices} == {3600}
 
 
-def test_a_slow_server_seems_dead_until_its_disk_recovers():
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("sync_s", [2.5, 7])
+@pytest.mark.parametrize("slow", [0, 1])
+def test_a_slow_server_serves_its_free_addresses_and_the_devices_that_reach_only_it(slow, sync_s):
+    lan = AilingLan(2)
+    lan.come(20, then_s=10)
+    lan.machines[slow].sync_s = sync_s
+    lan.come(4, then_s=40)
+    assert longest_wait_s(lan.come(2, at=slow, then_s=40)) < 40
+    assert longest_wait_s(lan.come(30, then_s=70)) < 70
+
+
+def test_a_slow_server_offers_last_until_its_disk_recovers():
     lan = pair()
     lan.machines[1].sync_s = 7
     lan.come(2, then_s=10)
     assert longest_wait_s(lan.come(8, then_s=80)) < 3, "before any retransmission"
-    (seen,) = lan.nodes[0].inspect.redundancy(lan.now).peers
-    assert not seen.is_running, "so the link is not blamed, and peer-down is accepted"
     lan.machines[1].sync_s = 0.002
     lan.run_for(40)
     assert len({device.lease.server_identifier for device in lan.come(8, then_s=2)}) == 2
@@ -287,7 +312,7 @@ def test_a_starved_server_returns_by_itself():
     lan = pair()
     lan.machines[0].starve(3, 0.1, 90)
     lan.run_for(80)
-    assert muted(lan) == [0]
+    assert chosen_servers(lan) == {1}
     lan.run_for(40)
     assert len({device.lease.server_identifier for device in lan.come(8, then_s=2)}) == 2
 
@@ -298,12 +323,11 @@ def test_two_slow_partners_both_go_on(sync_s):
     lan = AilingLan(2)
     lan.machines[0].sync_s = lan.machines[1].sync_s = sync_s
     assert longest_wait_s(lan.come(20, gap_s=3, then_s=30)) < 30
-    assert muted(lan) == []
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("later_s", [0, 66])  # the pauses coincide, as on one host
-def test_no_server_gives_way_to_a_partner_that_is_starved_too(later_s):
+def test_two_starved_partners_share_the_newcomers(later_s):
     lan = AilingLan(2)
     lan.machines[0].starve(1, 0.1, 9999)
     lan.run_for(later_s)
@@ -314,7 +338,7 @@ def test_no_server_gives_way_to_a_partner_that_is_starved_too(later_s):
     assert min(device.waited_s for device in devices) < 1, "the servers do not both wait for the other"
     assert len({device.lease.server_identifier for device in devices}) == 2
     lan.run_for(60)
-    assert muted(lan) == [0], "the partner has recovered"
+    assert chosen_servers(lan) == {1}, "the partner has recovered"
 
 
 def test_a_hung_disk_leaves_the_devices_to_a_slow_partner():
@@ -328,21 +352,16 @@ def test_a_slow_server_serves_while_its_partner_lacks_the_client_link(slow):
     lan = AilingLan(2)
     lan.machines[slow].sync_s = 3
     lan.come(4, then_s=60)
-    assert muted(lan) == [slow]
     lan.feed(1 - slow, e.ClientLinkDown("client0"))
     assert longest_wait_s(lan.come(4, at=slow, then_s=40)) < 40
-    lan.feed(1 - slow, e.ClientLinkUp(lan.client_link(1 - slow)))
-    lan.run_for(20)
-    assert muted(lan) == [slow]
 
 
 @pytest.mark.slow
-def test_a_slow_server_serves_again_when_its_partner_dies():
+def test_a_slow_server_serves_when_its_partner_dies():
     lan = AilingLan(2, lease_time_s=600)
     lan.come(10, then_s=10)
     lan.machines[1].sync_s = 7
     lan.come(4, then_s=60)
-    assert muted(lan) == [1]
     lan.stopped.add(0)
     assert longest_wait_s(lan.come(5, then_s=700)) < math.inf
     assert lan.losses() == 0
@@ -359,7 +378,6 @@ def test_a_partner_that_was_down_does_not_lease_the_slow_servers_addresses_again
     assert longest_wait_s(lan.come(35, then_s=60)) < math.inf
     lan.restart(1 - slow)
     assert longest_wait_s(lan.come(10, gap_s=25, then_s=200)) < math.inf
-    assert muted(lan) == [slow]
     assert lan.losses() == 0
 
 

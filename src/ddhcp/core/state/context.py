@@ -92,7 +92,7 @@ class Context:
     ``has_carrier``: the link really works. A node with ``has_partner`` counts the link as up even without carrier,
         since a dead partner takes down the carrier of a direct cable.
     ``has_remote_peer``: a routed peer shares no client link with this node.
-    ``can_commit``: writes to the lease store succeed, and this node has not given way because it ``is_slow``.
+    ``can_commit``: writes to the lease store succeed. ``is_slow``: its disk or CPU delays answers by seconds.
     ``served``: the client links advertised in HELLO.
     ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: etcd's list of them is current.

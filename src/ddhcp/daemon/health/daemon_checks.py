@@ -196,10 +196,9 @@ def _store(daemon: DaemonState, partners: list[ReplicaPeerView]) -> Iterable[Fin
             f"The disk of the lease store has {daemon.scarce_disk_bytes >> 20} MiB left. Free some space, or this "
             "server may soon be unable to store leases.",
         )
-    if daemon.slowness is not None and daemon.store_error in (None, daemon.slowness):
-        name = "store-failing" if daemon.store_error else "server-slow"  # slowness is the error of a silent server
-        effect = "gives way to its partner" if daemon.store_error else "answers late"
-        yield finding(name, f"This server {effect}, because {daemon.slowness}. Repair the machine, or reduce its load.")
+    if daemon.slowness is not None and daemon.store_error is None:
+        text = f"This server answers late, because {daemon.slowness}. Repair the machine, or reduce its load."
+        yield finding("server-slow", text)
     elif daemon.only_renews and not any(partner.is_running for partner in partners):
         text = "The disk is full, so this server only renews leases, and writes no history. Free some space."
         # A partner's latest leases were never stored here.

@@ -439,7 +439,7 @@ STATUS_FINDINGS: Final = (
     FindingType(
         "server-slow",
         "Server too slow",
-        "The disk or the CPU is so slow that clients wait for seconds. A server with a healthy partner gives way.",
+        "The disk or the CPU is so slow that clients wait for seconds. A quicker partner offers first.",
         "Check the disk and the machine's load.",
         Impact.NONE,
     ),

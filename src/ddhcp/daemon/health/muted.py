@@ -1,4 +1,4 @@
-"""Limit what a muted server reports. A server is muted while its disk fails, or while it gives way.
+"""Limit what a muted server reports. A server is muted while its disk fails.
 
 A muted server sends nothing to its partners. They then seem unreachable, even if they and the link are sound. The
 same holds for a server without a working link to its peers.
@@ -11,7 +11,7 @@ from typing import Final
 
 from .occurrences import Finding
 
-MUTED: Final = "This server is too slow or cannot write to its disk, and so sends nothing to its partners."
+MUTED: Final = "This server cannot write to its disk, and so sends nothing to its partners."
 
 # The findings that a muted server's own silence can cause.
 UNKNOWN_WHILE_MUTED: Final = frozenset(

@@ -72,7 +72,7 @@ def _unanswered(node: Node, found: Unserved, redundancy: RedundancyView, now: fl
     impact = Impact.NEW_DEVICES
     causes: tuple[str, ...] = SHORTAGES
     if node.inspect.is_muted:
-        cause = "this server is too slow or cannot write to its disk"
+        cause = "this server cannot write to its disk"
         causes = ("store-failing",)
     elif not node.inspect.can_announce:
         cause = "the server link is down"

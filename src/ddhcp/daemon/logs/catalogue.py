@@ -412,7 +412,7 @@ EVENTS: tuple[LogEvent, ...] = (
         "Check for an out-of-memory kill.", because="cause",
     ),
     _event(
-        "server-slow", _E, "The disk or the CPU is too slow for timely answers. The server gives way to a partner.",
+        "server-slow", _E, "The disk or the CPU is too slow for timely answers. A quicker partner offers first.",
         "Check the disk and the machine's load.", because="which of the two",
     ),
     _event("server-timely", _W, "The server is no longer slow."),

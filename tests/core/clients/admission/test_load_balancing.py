@@ -120,15 +120,6 @@ def test_a_deferred_reply_does_not_use_rapid_commit() -> None:
     assert kinds == {(True, c.ACK), (False, c.OFFER)}
 
 
-def test_a_lossy_partner_keeps_its_head_start_for_rapid_commit() -> None:
-    segment = segment_of_two(policy=Policy(rapid_commit=True))
-    missed, rapid, plain, *_ = sorted(set(CLIENTS) - set(answered_first(segment)))
-    (offer,) = segment.send(discover(missed), wait_s=DEFER_S + AT_ONCE_S)
-    segment.send(request(missed, o50=offer.message.yiaddr, o54=SERVER))
-    assert is_answered_first(segment, plain)
-    assert not is_answered_first(segment, rapid, o80=b""), "the client could get two leases"
-
-
 def test_no_client_gets_the_address_of_the_other_server() -> None:
     segment = segment_of_two()
     receive_hello(segment, OTHER_SERVER, is_leaving=True)  # a stopped server keeps its address

@@ -1,20 +1,17 @@
 """Let a server whose link loses packets *offer last*, since a client depends on the server that it selects.
 
 Loss between two partners does not show whose cable is bad. A client's request that selects the partner does show it, if
-this node has not heard that client before, or has offered first. The offer may have been lost on the client's Wi-Fi
-instead, so offering last must cost a healthy pair little.
+this node has not heard that client before. A lost offer shows nothing, since the client's Wi-Fi loses offers too.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from ....primitives.identifiers import NO_ADDRESS, Address
 from ...state.decision_log import Decisions
 
 # A node offers last for so many DISCOVERs or Solicits after a loss. A timer would run out where new clients are rare.
-LAST_AFTER_LOSS: Final = 256
-HEAD_START_S: Final = 0.5  # a client that selects the partner sooner after this node's offer had both offers at once
+LAST_AFTER_LOSS: Final = 32
 RETRANSMITS_AFTER_S: Final = 2.0  # a client accepts an offer sooner; RFC 2131 4.1 lets it retransmit after 3 to 5 s
 
 
@@ -35,13 +32,6 @@ class LastOffers:
             return False
         self.remaining -= 1
         return True
-
-    def early_offer(self, chaddr: bytes, now: float) -> Address:
-        """For a client that selects the partner, return the address that this node has offered well before, or 0."""
-        latest = self._decisions.latest(chaddr)
-        if self.remaining or latest is None or latest.outcome != "offered" or now <= latest.at + HEAD_START_S:
-            return NO_ADDRESS
-        return latest.address
 
     def on_self_selected(self, chaddr: bytes, now: float) -> None:
         """Stop offering last if a client accepts such an offer: the partner is dead, full, or loses packets too."""

@@ -8,8 +8,7 @@ A relay agent may forward to only some of the servers, and no message says to wh
 partner that keeps missing a relay's clients, and now and then gives that partner another try.
 
 A client that accepts an offer depends on that server for its ACK. So a server *offers last*, even to its own clients,
-if it is slow or its link loses packets. Its partner stops waiting for that server once a client has accepted a
-deferred offer.
+if it is slow or its link loses DISCOVERs.
 
 A *peer* is any other node, and a *partner* is a peer that serves the same clients, for failover. Nodes list their
 client links in their HELLO messages, and so learn which peers share a link.
@@ -41,15 +40,14 @@ from ...state.internal_events import OtherServerChosen, UnknownPartnerServes
 from ...state.lease import OFFERED
 from ..replies4 import Exchange4
 from ..subnets.client_policy import PolicyResolver
-from .last_offers import HEAD_START_S, LastOffers
+from .last_offers import LastOffers
 
 # The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
 DEFER_S: Final = 0.7
 # The delay for offering last. The other server may first wait for this one, and a DHCPv6 client collects Advertises for
 # up to 1.1 s (RFC 8415 18.2.1).
 LAST_S: Final = 2 * DEFER_S
-FORGOTTEN_S: Final = LAST_S + HEAD_START_S  # a forgotten partner must come first even if it offers last
-SKIPS_AFTER_LOSS: Final = 16  # the selected server answers so many further clients of the preferred one at once
+FORGOTTEN_S: Final = LAST_S + 0.5  # a forgotten partner must come first even if it offers last
 DELAY_PER_COMMIT: Final = 0.1  # among slow servers, each waits for this fraction of the time that its commits take
 MAX_DEFERRED: Final = 4096  # deferred DISCOVERs; any more are answered at once
 MAX_ADDRESSES: Final = 1024  # addresses of other servers that are excluded from allocation
@@ -65,13 +63,9 @@ _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
 @dataclass(slots=True)
 class _Misses:
-    """How many clients in a row a preferred server has left unanswered, counted from the time ``since``.
-
-    ``chaddr``: the last of those clients.
-    """
+    """How many clients in a row a preferred server has left unanswered, counted from the time ``since``."""
 
     count: int = 0
-    chaddr: bytes = b""
     since: float = -math.inf
 
     def forget_before(self, instant: float) -> None:
@@ -85,7 +79,6 @@ class _LinkPeer:
     """A peer that serves clients on the local ``links``, and has ``addresses`` on its own client links.
 
     ``compared``: this node's and the peer's hash of the options, as they were when last compared.
-    ``skips``: how many of ``SKIPS_AFTER_LOSS`` remain.
     """
 
     peer: Peer
@@ -93,7 +86,6 @@ class _LinkPeer:
     links: set[str] = field(default_factory=set)
     compared: tuple[bytes, bytes] = (b"", b"")
     misses: _Misses = field(default_factory=_Misses)
-    skips: int = 0
 
 
 class _DeferredMessage:
@@ -166,7 +158,6 @@ class LoadBalancer(Component):
                 return
             server = self._link_peers[peer.address] = _LinkPeer(peer, addresses)
             self._exclude(addresses)
-        server.skips = 0  # the peer may have just returned
         for link in self._policies.links.values():
             # The HELLO shows that the peer is on a client link only if it has arrived there: if that link is also the
             # server link, with whose MAC address the node id begins. on_server_selected() learns the other links.
@@ -248,18 +239,11 @@ class LoadBalancer(Component):
         """
         servers = [server.peer for server in self._link_peers.values() if exchange.link in server.links]
         for peer in self._preferred_over_self(servers, exchange.device, now):
-            server = self._link_peers[peer.address]
-            misses = server.misses
+            misses = self._link_peers[peer.address].misses
             misses.forget_before(peer.heard_at)  # any new message from the peer gives it a fresh start
-            if server.skips and not self._is_rapid(exchange):
-                server.skips -= 1
-            elif misses.count < MAX_MISSED:
+            if misses.count < MAX_MISSED:
                 return misses
         return None
-
-    def _is_rapid(self, exchange: Exchange4) -> bool:
-        """Return whether the preferred server binds a lease at once, so that a competing offer may cause a second."""
-        return self._context.config.policy.rapid_commit and c.OPT_RAPID_COMMIT in exchange.request.options
 
     def _misses_of_first_behind_relay(self, exchange: Exchange4, now: float) -> _Misses | None:
         """Like :meth:`_misses_of_first_on_link`, for a relayed client. Misses are counted by relay and partner."""
@@ -305,11 +289,7 @@ class LoadBalancer(Component):
         return higher if len(higher) < 2 else _by_weight(higher, device)
 
     def on_self_selected(self, exchange: Exchange4, now: float) -> None:
-        """Stop waiting for another server if a client accepts a late offer: that server is dead, full or lossy."""
-        for server in self._link_peers.values():
-            if server.misses.chaddr and server.misses.chaddr == exchange.chaddr:
-                server.misses.chaddr = b""
-                server.skips = SKIPS_AFTER_LOSS
+        """Note a REQUEST that names this node."""
         self._last_offers.on_self_selected(exchange.chaddr, now)
 
     def on_server_selected(self, exchange: Exchange4, server_id: int, now: float) -> None:
@@ -320,25 +300,21 @@ class LoadBalancer(Component):
             waiting.misses.count = 0
         selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
-            if waiting is None and server.peer.partner_address and self._has_lost_message(exchange, now):
+            if waiting is None and server.peer.partner_address and not self._has_heard(exchange, now):
                 self._last_offers.on_loss()
             if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
             else:
                 server.links.add(exchange.link)
                 server.misses.count = 0
-                server.skips = 0
         if not selected:
             has_discovered = waiting is not None or self._awaits_offer(exchange, now)
             self._report_unknown(exchange, server_id, has_discovered)
 
-    def _has_lost_message(self, exchange: Exchange4, now: float) -> bool:
-        """For a client that selects a partner, return whether its DISCOVER or this node's earlier OFFER was lost."""
+    def _has_heard(self, exchange: Exchange4, now: float) -> bool:
+        """Return whether this node has recently handled any message of the client, which may repeat its REQUEST."""
         latest = self._decisions.latest(exchange.chaddr)
-        if latest is None or now > latest.at + DISCOVERED_WITHIN_S:
-            return not self._awaits_offer(exchange, now)
-        address = self._last_offers.early_offer(exchange.chaddr, now)
-        return bool(address) and self.is_preferred(exchange.device, address, now)
+        return (latest is not None and now <= latest.at + DISCOVERED_WITHIN_S) or self._awaits_offer(exchange, now)
 
     def _awaits_offer(self, exchange: Exchange4, now: float) -> bool:
         """Return whether this node has recently handled a DISCOVER of the client."""
@@ -375,7 +351,6 @@ class LoadBalancer(Component):
         while self._deferred and (key := next(iter(self._deferred))) and self._deferred[key].until <= now:
             waiting = self._deferred.pop(key)
             waiting.misses.count += 1
-            waiting.misses.chaddr = waiting.exchange.chaddr
             # The preferred server may have used Rapid Commit unnoticed; avoid a second lease.
             waiting.exchange.request.options.pop(c.OPT_RAPID_COMMIT, None)
             due.append(waiting.exchange)

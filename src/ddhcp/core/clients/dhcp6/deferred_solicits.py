@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from typing import Final
 
 from ...state.component import Component, State
@@ -43,13 +43,9 @@ class DeferredSolicits(Component):
         self._bytes += len(transaction.event.data)
         return True
 
-    def on_partner_selected(
-        self, transaction: Transaction, now: float, favoured: Container[bytes], *, was_heard: bool
-    ) -> None:
-        """Offer last if a client's Solicit was lost, or an Advertise that one of the ``favoured`` DUIDs must accept."""
-        slot = self._last_offers.early_offer(transaction.associations[0].chaddr, now)
-        if not was_heard or (slot and transaction.duid in favoured):
-            self._last_offers.on_loss()
+    def on_solicit_lost(self) -> None:
+        """Offer last, since a client has selected a partner without being heard here before."""
+        self._last_offers.on_loss()
 
     def on_self_selected(self, transaction: Transaction, now: float) -> None:
         """Note a Request that names this node."""

@@ -8,7 +8,6 @@ or a status. ``Terms`` are the client's configured options and lifetimes.
 from __future__ import annotations
 
 import logging
-from collections import deque
 from typing import Final
 
 from ....dhcp6 import Ia, IaLease, build_reply, fqdn_reply, reply_port
@@ -29,7 +28,6 @@ from .retries import UNSERVED_RETRY_S, Retries
 from .transaction import Association, Transaction
 
 _HIGHEST_PREFERENCE: Final = b"\xff"  # the client need not wait for other servers (RFC 8415 18.2.1)
-MAX_FAVOURED: Final = 256  # a client chooses within about a second, and one noticed loss is enough
 _HTTP_CLIENT: Final = b"HTTPClient"
 _HTTP_BOOT_CLASS: Final = c.UEFI_ENTERPRISE.to_bytes(4, "big") + len(_HTTP_CLIENT).to_bytes(2, "big") + _HTTP_CLIENT
 
@@ -44,7 +42,6 @@ class Replies6(Component):
         self._duid = b""
         self._duid_of = NO_PEER  # the node identity from which ``_duid`` was derived
         self._retries = Retries()
-        self.favoured: deque[bytes] = deque(maxlen=MAX_FAVOURED)  # the last DUIDs that got the highest preference
 
     @property
     def server_id(self) -> bytes:
@@ -128,7 +125,6 @@ class Replies6(Component):
             options[c.OPT_PREFERENCE] = terms.options[c.OPT_PREFERENCE]
         elif is_best and c.OPT_PREFERENCE not in terms.suppressed:
             options[c.OPT_PREFERENCE] = _HIGHEST_PREFERENCE
-            self.favoured.append(transaction.duid)
 
     def _lease(self, association: Association, terms: Terms, now: float) -> IaLease:
         """Return the address or prefix of an association, with its lifetimes."""

@@ -261,9 +261,9 @@ class Server6(Component):
     def _on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
         is_partner = any(duid_of(partner) == transaction.request.server_id for partner in self._peers.partners)
         self._other_servers.on_chosen(transaction, now, is_partner=is_partner)
-        if is_partner and transaction.associations:
-            was_heard = transaction.associations[0].chaddr in self.associations.recent
-            self._deferred.on_partner_selected(transaction, now, self._replies.favoured, was_heard=was_heard)
+        associations = transaction.associations
+        if is_partner and associations and associations[0].chaddr not in self.associations.recent:
+            self._deferred.on_solicit_lost()
         self.associations.on_other_server_chosen(transaction, now)
 
     def _on_query(self, transaction: Transaction, now: float) -> None:
