@@ -31,7 +31,7 @@ LAYERS = {
     ),
     "ddhcp.daemon": (
         "logs process runtime hooks links registry host_names effect_runner shared_config core_config config_review "
-        "cluster rows health api history alerts names http control_socket usage cli"
+        "kept_defaults cluster rows health api history alerts names http control_socket usage cli"
     ),
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.

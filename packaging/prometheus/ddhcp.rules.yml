@@ -261,7 +261,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: Router not redundant"
-          description: "All clients get one DHCP server as their router, although another routes too. Remove routers, name a virtual address, or list the subnet in single-server-subnets."
+          description: "Only version 0.9 reports this: all clients get one DHCP server as their router, although another forwards. Nothing, unless both are meant as routers; then upgrade them, and set routers to this-server."
       - alert: DdhcpRelayDropped
         expr: ddhcp_problem{name="relay-dropped"} == 1
         for: 5m

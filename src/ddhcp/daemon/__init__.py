@@ -14,6 +14,7 @@ The layers, from the highest to the lowest:
 * ``health/``: findings (faults that the status reports), the status and ``check``
 * ``rows.py``: leases, blocks and peers as the API shows them
 * ``cluster/``: management traffic between daemons
+* ``kept_defaults.py``: the router and DNS servers that a server has found, if none are configured
 * ``config_review.py``, ``core_config.py``: warnings about a valid configuration; building the core's configuration
 * ``shared_config/``: the shared configuration: records, storage, overlay on local settings
 * ``effect_runner.py``: executing the core's effects

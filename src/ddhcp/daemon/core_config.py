@@ -10,7 +10,7 @@ from __future__ import annotations
 import ipaddress
 import re
 import socket
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -24,6 +24,8 @@ from ..dhcp.constants import OPT_DNS, OPT_ROUTER
 from ..primitives.identifiers import Address
 from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
 from ..settings.families import networks4
+from ..settings.joining import is_joining
+from ..settings.options import names_this_server
 from ..settings.policy import make_policy, policy_problems, pool_problems
 from ..settings.router_checks import router_problems
 from ..settings.setting import Problem
@@ -64,6 +66,17 @@ def hook_command(settings: Settings) -> list[str] | None:
 def node_name(settings: Settings) -> str:
     """Return the configured node name, or the sanitised host name."""
     return settings[schema.NODE_NAME] or re.sub(r"[^A-Za-z0-9._-]", "-", socket.gethostname())[:MAX_NAME_BYTES]
+
+
+def _global_options(settings: Settings) -> Mapping[int, bytes]:
+    """Return the options for all clients.
+
+    A joining server receives "this-server" before ``ddhcp join`` has found out whether it can route and resolve names.
+    Until then, it gives its default options instead.
+    """
+    options = names.global_options(settings)
+    others = {code: value for code, value in options.items() if not names_this_server(code, options)}
+    return others if others != options and is_joining(settings) else options
 
 
 def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.IPv4Network:
@@ -243,7 +256,7 @@ def node_config(
             max_new_blocks_per_min=settings[schema.MAX_NEW_BLOCKS],
             lease_time_s=settings[dhcp.GLOBAL_LEASE_TIME],
             fqdn_policy=names.fqdn_policy(settings),
-            options=names.global_options(settings),
+            options=_global_options(settings),
             serves_clients=bool(settings[schema.CLIENT_INTERFACES]),
             renewal_slack_s=settings[schema.RENEWAL_SLACK],
             policy=policy,

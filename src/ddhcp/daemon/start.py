@@ -24,14 +24,17 @@ from .. import __version__
 from ..console.errors import START_FAILURES, StartError, failure_text
 from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Node, NodeConfig, Pool
+from ..core.events import Surroundings
 from ..settings import Settings, dhcp, schema
 from ..settings.names import DDNS_KEY_FILE, publishes_names
+from ..store import stored_files
 from ..store.database import MemoryStore, SqliteStore
 from ..store.location import link_legacy_store, stored_pool
 from ..store.writer import make_writer
 from .cli import Invocation, default_store_path, parse, store_name
 from .core_config import hook_command, key_source, node_config, node_name, pool_network
 from .hooks import Hooks
+from .kept_defaults import KeptDefaults
 from .links.client_link import open_at_start
 from .links.families import as_served, awaits_ipv6_subnet, is_ipv6_only
 from .links.host_network import detect_network_defaults
@@ -343,10 +346,20 @@ def _make_parts(
         registry=registry,
         shares_clients=schema.shares_clients(settings),
         config=shared,
-        # Without a configuration file, clients get only the options that flags give, as with the C daemon ddhcpd.
-        detect_defaults=detect_network_defaults if settings.file else None,
+        detect_defaults=_default_options(shared, store),
         routed_port=settings[schema.ROUTED_PORT] if settings[schema.KEY_FILE] is not None and registry is None else 0,
     )
+
+
+def _default_options(shared: ConfigManager, store: Path | None) -> Callable[[Interface], Surroundings] | None:
+    """Choose where the router and the DNS servers come from if the configuration names none."""
+    settings = shared.effective.local
+    if not settings.file:  # clients get only the options that flags give, as with the C daemon ddhcpd
+        return None
+    if store is None or not settings[schema.WAIT_FOR_POLICY]:  # the set-up always switches this setting on
+        return detect_network_defaults
+    file = stored_files.DEFAULTS.beside(store)
+    return KeptDefaults(file, detect_network_defaults, lambda: shared.effective.settings[dhcp.GLOBAL_OPTIONS])
 
 
 def _server_interface(settings: Settings) -> str:

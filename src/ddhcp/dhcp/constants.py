@@ -51,6 +51,9 @@ FLAG_BROADCAST: Final = 0x8000
 MAGIC_COOKIE: Final = b"\x63\x82\x53\x63"
 INFINITE_LEASE_S: Final = 0xFFFFFFFF  # RFC 2131 3.3
 
+# Among the configured global routers and DNS servers, stands for the address of the server that answers. Never sent.
+# It is 0.0.0.1, which no host has, because configurations from routers may contain 0.0.0.0 for "no second server".
+THIS_SERVER: Final = 1
 BROADCAST_ADDRESS: Final = 0xFFFFFFFF
 BROADCAST_MAC: Final = b"\xff" * 6
 

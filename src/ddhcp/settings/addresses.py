@@ -28,6 +28,12 @@ _HEX = re.compile(
 )
 _WILDCARDS = re.compile(r"(?:[:-]\*)+$")
 
+THIS_SERVER_WORD = "this-server"
+# A release before 0.10 would leave out a whole subnet, class or reservation that contains the word.
+ONLY_GLOBAL = (
+    f'"{THIS_SERVER_WORD}" is only for the global routers and dns-servers; set it there, and remove this value'
+)
+
 
 class _Address:
     metavar = "ADDRESS"
@@ -60,6 +66,8 @@ class _Router(_Address):
     def parse(self, text: str) -> ipaddress.IPv4Address:
         if is_ipv6(text):
             raise BadValue("DHCPv6 names no routers; remove it: clients learn them from router advertisements")
+        if text == THIS_SERVER_WORD:
+            raise BadValue(ONLY_GLOBAL)
         return super().parse(text)
 
 

@@ -18,7 +18,7 @@ from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, SUBNET
 from .duid import SERVER_IDENTIFIER
 from .durations import LeaseTime, Seconds
 from .option_match import PORT, SENT, Port
-from .options import OPTION_NAME, OPTIONS
+from .options import OPTION_NAME, OPTIONS, OPTIONS_FOR_ALL
 from .options6 import OPTION_NAME6, OPTIONS6
 from .setting import Entries, Setting
 from .value_types import BOOLEAN, INTERFACE, Choice, Integer, ListOf, Number, OneOrMore, Text
@@ -123,7 +123,7 @@ OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
 _GLOBAL_PROFILE = tuple(setting.within("dhcp") for setting in PROFILE)
 GLOBAL_LEASE_TIME = LEASE_TIME.within("dhcp")
 GLOBAL_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
-    "options", OPTIONS, {},
+    "options", OPTIONS_FOR_ALL, {},
     "Global DHCP options, by name or code. DHCPv6 gets domain-search, and the IPv6 dns-servers and ntp-servers",
     "subnet mask, broadcast address, and this host's router and DNS servers",
     example={
@@ -189,7 +189,7 @@ TRUST_OPTION_82 = Setting(
 )  # fmt: skip
 SINGLE_SERVER_SUBNETS: Setting[_Networks] = Setting(
     "dhcp.single-server-subnets", ListOf(ANY_NETWORK, MAX_LIST), (),
-    "Subnets with one server or router on purpose: no warning `subnet-not-redundant` or `router-not-redundant`",
+    "Subnets with one server on purpose: no warning `subnet-not-redundant`",
     example=["10.0.9.0/24"], reloadable=True,
 )  # fmt: skip
 ACCEPTED_SERVERS: Setting[tuple[IPv4Address | bytes, ...]] = Setting(

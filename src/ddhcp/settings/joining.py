@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final
 
 from . import schema
@@ -15,6 +16,16 @@ def is_mesh_node(local: Settings) -> bool:
     """Return whether a file is like that of ``--mesh``, although its operator may have tuned the values."""
     has_backbone = local[schema.SERVER_INTERFACE] not in local[schema.CLIENT_INTERFACES]
     return has_backbone and all(key in local.given for key in MESH_VALUES)
+
+
+def is_joining(local: Settings) -> bool:
+    """Return whether ``ddhcp join`` has not finished on a failover partner, as an empty file beside its own shows."""
+    if not local.file or is_mesh_node(local):
+        return False
+    try:
+        return Path(local.file).with_suffix(".unfinished").stat().st_size == 0
+    except OSError:
+        return False
 
 
 def join_flags(local: Settings) -> list[str]:

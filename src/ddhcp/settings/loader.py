@@ -17,7 +17,7 @@ from .bounded_read import read_bounded
 from .dhcp import RESERVATION
 from .families import read_fields
 from .line_numbers import line_of, lines_of_keys
-from .options import MAX_OPTIONS, OPTIONS, code_of, is_option
+from .options import MAX_OPTIONS, OptionTable, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
 from .setting import Entries, Entry, Problem, Setting, Settings, problems_of
 from .suggestions import misplaced_setting_hint, unknown_key_message
@@ -83,7 +83,7 @@ class _Reader:
     def _setting(self, setting: Setting[object], value: object, at: Place) -> None:
         """Store a setting's value, and the file and line that set it. Each DHCP option gets its own line."""
         self.settings.given[setting.key] = self._read(setting, value, at)
-        if setting.kind is OPTIONS and isinstance(value, dict) and len(value) <= MAX_OPTIONS:
+        if isinstance(setting.kind, OptionTable) and isinstance(value, dict) and len(value) <= MAX_OPTIONS:
             for name in filter(is_option, value):
                 line = line_of(self._lines, (*at, name))
                 self.settings.sources[f"{setting.key}.{code_of(name)}"] = f"{self._source}:{line}"
@@ -91,7 +91,7 @@ class _Reader:
 
     def _read(self, setting: Setting[object], value: object, at: Place) -> object:
         """Convert the setting at TOML path ``at``. If it is invalid, record the error and return the default."""
-        if setting.kind is OPTIONS and isinstance(value, dict) and len(value) <= MAX_OPTIONS:
+        if isinstance(setting.kind, OptionTable) and isinstance(value, dict) and len(value) <= MAX_OPTIONS:
             misplaced = {name: hint for name in value if not is_option(name) and (hint := misplaced_setting_hint(name))}
             self.problems += [Problem(hint, (*at, name)) for name, hint in misplaced.items()]
             value = {name: given for name, given in value.items() if name not in misplaced}

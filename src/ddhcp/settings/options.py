@@ -8,15 +8,17 @@ DHCPv6 options.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from ipaddress import IPv6Address
+from ipaddress import IPv4Address, IPv6Address
 
 from ..control_protocol import options as control
 from ..control_protocol.options import encode_given
 from ..control_protocol.protocol import LEASE_TIME_OPTION
+from ..core.clients.subnets.network_options import addresses_in
 from ..core.policy import OWN_OPTIONS
 from ..dhcp import OPTIONS as DEFINITIONS
 from ..dhcp import Kind, option_code, option_text, unambiguous
-from ..dhcp.constants import OPT_DNS, OPT_ROUTER, OPT_SERVER_ID
+from ..dhcp.constants import OPT_DNS, OPT_ROUTER, OPT_SERVER_ID, THIS_SERVER
+from .addresses import ONLY_GLOBAL, THIS_SERVER_WORD
 from .addresses6 import by_family, read_ipv6
 from .value_types import BadValue, excerpt
 
@@ -31,6 +33,8 @@ IPV6_PART = 0x100
 _NOT_CONFIGURABLE = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
 # Options that have a setting of their own, which must be used instead.
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
+_MAY_NAME_THIS_SERVER = (OPT_ROUTER, OPT_DNS)
+_THIS_SERVER_ADDRESS = str(IPv4Address(THIS_SERVER))
 
 
 class Ambiguous(bytes):
@@ -53,19 +57,25 @@ def _marked(data: bytes, given: object) -> bytes:
     return marked
 
 
-class _Options:
+class OptionTable:
     """Setting type for a table of DHCP options, keyed by name or code."""
 
     metavar = "OPTION"
 
+    def __init__(self, *, is_global: bool) -> None:
+        self._is_global = is_global
+
     def read(self, value: object) -> Mapping[int, bytes]:
-        return read_table(value, _read_option)
+        """Convert a TOML table."""
+        return read_table(value, _read_option if self._is_global else _read_own_option)
 
     def parse(self, text: str) -> Mapping[int, bytes]:
+        """Convert the value of a ``-o`` flag."""
         code, data = parse_option(text)
         return {code: data}
 
     def describe(self) -> str:
+        """Name the type for the reference."""
         return "a table of option names and values"
 
 
@@ -125,6 +135,27 @@ def _read_option(name: str, given: object) -> dict[int, bytes]:
     return encoded | {IPV6_PART | code: _checked(code, b"".join(map(_packed, ipv6_items)))}
 
 
+def _read_own_option(name: str, given: object) -> dict[int, bytes]:
+    """Encode one option of a subnet, class or reservation."""
+    options = _read_option(name, given)
+    if any(names_this_server(code, options) for code in options):
+        raise BadValue(ONLY_GLOBAL)
+    return options
+
+
+def names_this_server(code: int, options: Mapping[int, bytes]) -> bool:
+    """Return whether an option of a table was written with "this-server"."""
+    return code in _MAY_NAME_THIS_SERVER and THIS_SERVER in addresses_in(options.get(code, b""))
+
+
+def _with_placeholder(given: object) -> object:
+    """Replace "this-server" in a text or a list by the address that stands for it in the core."""
+    words = given.replace(",", " ").split() if isinstance(given, str) else given
+    if not isinstance(words, list) or THIS_SERVER_WORD not in words:
+        return given
+    return [_THIS_SERVER_ADDRESS if word == THIS_SERVER_WORD else word for word in words]
+
+
 def _packed(item: object) -> bytes:
     address = read_ipv6(str(item))
     if address is None:
@@ -145,6 +176,8 @@ def ipv4_part(options: Mapping[int, bytes]) -> Mapping[int, bytes]:
 def option_value(code: int, options: Mapping[int, bytes]) -> str:
     """Format an option of a table, with the addresses of both families, so that it reads back the same."""
     ipv4_texts = [option_text(code, options[code])] if options.get(code) else []
+    if names_this_server(code, options):
+        ipv4_texts = [THIS_SERVER_WORD if each == _THIS_SERVER_ADDRESS else each for each in ipv4_texts[0].split(", ")]
     return ", ".join([*ipv4_texts, *ipv6_addresses(options.get(IPV6_PART | code, b""))])
 
 
@@ -182,7 +215,7 @@ def _require_configurable(code: int, own: frozenset[int]) -> None:
 def _encoded(code: int, given: object) -> bytes:
     _require_configurable(code, _NOT_CONFIGURABLE)
     try:
-        data = encode_given(code, given)
+        data = encode_given(code, _with_placeholder(given) if code in _MAY_NAME_THIS_SERVER else given)
     except ValueError as error:
         raise BadValue(str(error)) from None
     return _checked(code, data)
@@ -198,13 +231,17 @@ def _checked(code: int, data: bytes) -> bytes:
 
 def parse_option(text: str) -> tuple[int, bytes]:
     """Parse the DHCP option of a ``-o`` flag, which may be the lease time. Raises :class:`~.value_types.BadValue`."""
+    name, _, value = text.partition("=")
+    if THIS_SERVER_WORD in value and is_option(name):
+        return code_of(name), _encoded(code_of(name), value)
     try:
         code, data = control.parse_option(text)
     except ValueError as error:
         raise BadValue(str(error)) from None
     _require_configurable(code, _NOT_CONFIGURABLE)
-    return code, _marked(_checked(code, data), text.partition("=")[2])
+    return code, _marked(_checked(code, data), value)
 
 
-OPTIONS = _Options()
+OPTIONS = OptionTable(is_global=False)
+OPTIONS_FOR_ALL = OptionTable(is_global=True)
 OPTION_NAME = _OptionName()

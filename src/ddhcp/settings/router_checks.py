@@ -12,7 +12,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ..core.clients.subnets.network_options import addresses_in
 from ..dhcp import option_name, route_gateways
-from ..dhcp.constants import OPT_CLASSLESS_ROUTES, OPT_MS_CLASSLESS_ROUTES, OPT_ROUTER
+from ..dhcp.constants import OPT_CLASSLESS_ROUTES, OPT_MS_CLASSLESS_ROUTES, OPT_ROUTER, THIS_SERVER
 from . import dhcp
 from .options import code_of, is_option
 from .setting import Entries, Problem, Settings
@@ -77,7 +77,7 @@ def _routers_outside(
 ) -> Iterator[Problem]:
     for code, read in _GATEWAYS.items():
         for router in map(IPv4Address, read(options.get(code, b""))):
-            if not any(_is_host_in(router, network) for network in networks):
+            if int(router) != THIS_SERVER and not any(_is_host_in(router, network) for network in networks):
                 yield _problem(router, networks, _place_of(settings, table, code))
 
 

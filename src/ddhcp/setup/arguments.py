@@ -14,7 +14,7 @@ from ..console.errors import StartError
 from ..ctl import join_token
 from ..daemon.cli import Parser, argument_type
 from ..settings import dhcp, names, schema
-from ..settings.addresses import ADDRESS, RANGE
+from ..settings.addresses import ADDRESS, RANGE, THIS_SERVER_WORD
 from ..settings.joining import MESH_VALUES
 from ..settings.value_types import INTERFACE
 from .chore_arguments import add_chores
@@ -106,7 +106,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
     for flag, what in (("--router", "router"), ("--dns", "DNS server")):
         init.add_argument(
             flag, metavar="ADDRESS", type=addresses, action="extend",
-            help=f"{what} for clients; repeatable (default: this machine's)",
+            help=f"{what} for clients, or {THIS_SERVER_WORD}; repeatable (default: this machine's)",
         )  # fmt: skip
     init.add_argument(
         "--lease-time",
@@ -197,8 +197,9 @@ def _old_address(text: str) -> str:
 
 
 def addresses(text: str) -> list[object]:
-    """Parse IPv4 addresses that are separated by commas or spaces."""
-    return [argument_type(ADDRESS)(word) for word in text.replace(",", " ").split()]
+    """Parse IPv4 addresses that are separated by commas or spaces. "this-server" stays a word."""
+    words = text.replace(",", " ").split()
+    return [word if word == THIS_SERVER_WORD else argument_type(ADDRESS)(word) for word in words]
 
 
 def _lease_time(text: str) -> str:

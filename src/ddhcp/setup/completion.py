@@ -71,6 +71,8 @@ class Completion:
             for link in links:
                 self._add_own_network(link)
             instance.unfinished.unlink()
+            if not policy:  # puts the choice of router and DNS server in force; see ``is_joining``
+                instance.daemon.ask(commands.RELOAD)
         return self.wait_until_ready()
 
     def wait_until_ready(self) -> replies.Status:

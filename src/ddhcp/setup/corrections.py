@@ -22,6 +22,7 @@ from ..ctl.formatting import safe
 from ..daemon.links.interfaces import get_interface
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import schema
+from ..settings.addresses import THIS_SERVER_WORD
 from ..settings.toml_syntax import decode
 from ..store import stored_files
 from . import first_policy, local_file, summary, switches
@@ -128,6 +129,8 @@ class Corrections:
         links = self._start()
         first_policy.require_within([link.network for link in links], (), self._options.router)
         self._add_missing_subnets(links)
+        if THIS_SERVER_WORD in self._options.router:  # the report names the subnets that keep a router of their own
+            self._set_global(first_policy.ROUTERS, [str(each) for each in self._options.router])
         for link in links:
             self._set_subnet(link, routers=given_for(self._options, link).routers)
 
@@ -158,6 +161,7 @@ class Corrections:
 
     def _set_subnet(self, link: Link, **fields: Sequence[object]) -> None:
         """Set the non-empty ``fields`` in the subnet of a link's network."""
+        fields = {name: values for name, values in fields.items() if THIS_SERVER_WORD not in values}  # that is global
         if given := {name: [str(each) for each in values] for name, values in fields.items() if values}:
             self._report(self._instance.daemon.ask(commands.SET_SUBNET, network=str(link.network), **given))
 

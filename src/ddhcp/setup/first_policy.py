@@ -17,7 +17,7 @@ from ..daemon.shared_config import document, edits
 from ..daemon.shared_config.entries import DENY, RESERVATION, option_key
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER
 from ..settings import dhcp, schema
-from ..settings.addresses import AddressRange
+from ..settings.addresses import THIS_SERVER_WORD, AddressRange
 
 DEFAULT_LEASE_TIME = "1h"
 MESH_LEASE_TIME = "5m"  # visitors come and go, and a dead node's addresses wait for about two lease times
@@ -56,7 +56,7 @@ def default_range(network: IPv4Network, leased: Sequence[int] = ()) -> AddressRa
 
 
 def require_within(
-    networks: Sequence[IPv4Network], ranges: Sequence[AddressRange], routers: Sequence[IPv4Address]
+    networks: Sequence[IPv4Network], ranges: Sequence[AddressRange], routers: Sequence[IPv4Address | str]
 ) -> None:
     """Raise :class:`StartError` if a range or a router is outside the networks of the interfaces."""
     named = " or ".join(map(str, networks))
@@ -66,7 +66,7 @@ def require_within(
         if not any(each.first in network and each.last in network for network in networks):
             raise StartError(f"the range {each} is not in {named}; try {default_range(networks[0])}")
     for router in routers:
-        if not any(router in network for network in networks):
+        if router != THIS_SERVER_WORD and not any(router in network for network in networks):
             raise StartError(f"the router {router} is not in {named}, so clients could not reach it")
 
 
@@ -76,7 +76,7 @@ class Served:
 
     network: IPv4Network
     ranges: Sequence[AddressRange]
-    routers: Sequence[IPv4Address]
+    routers: Sequence[IPv4Address | str]
 
 
 def compose(earlier: Mapping[str, str], served: Sequence[Served], values: Mapping[str, object]) -> str:
@@ -92,7 +92,7 @@ def compose(earlier: Mapping[str, str], served: Sequence[Served], values: Mappin
     # If nothing says which addresses to lease, each network gets a subnet even without ranges or routers of its own.
     needs_subnets = not names_addresses(policy)
     for choice in served:
-        own_routers = () if choice is served[0] else choice.routers
+        own_routers = () if choice.routers == served[0].routers else choice.routers
         given = {"ranges": choice.ranges, "routers": own_routers}
         fields = {name: [str(item) for item in items] for name, items in given.items() if items}
         if fields or needs_subnets:

@@ -74,10 +74,10 @@ def read_link(name: str) -> Link:
     return Link(interface, address, (IPv4Address(router),) if router else (), tuple(reachable))
 
 
-def choose_resolvers(link: Link, routers: Sequence[IPv4Address]) -> list[IPv4Address]:
+def choose_resolvers(link: Link, routers: Sequence[IPv4Address | str]) -> list[IPv4Address]:
     """Return this machine's resolvers unless they deny recursion, or else the routers that offer it."""
     own = [each for each in link.dns_servers if offers_recursion(each, ANSWER_S) is not False]
-    return own or [each for each in routers if offers_recursion(each, ANSWER_S)]
+    return own or [each for each in routers if isinstance(each, IPv4Address) and offers_recursion(each, ANSWER_S)]
 
 
 def candidate_interfaces() -> list[Interface]:

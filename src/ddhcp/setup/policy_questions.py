@@ -8,7 +8,9 @@ is a client interface with this machine's address there.
 from __future__ import annotations
 
 import argparse
+import json
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from ..settings import names, schema
@@ -30,6 +32,8 @@ def choose_policy(
 ) -> tuple[str, bool]:
     """Return the policy as TOML, and whether the operator has named a domain to answer DNS queries for."""
     is_new = first_policy.is_blank(earlier.policy)
+    if options.mesh:  # a mesh node is its clients' router, even if its forwarding is not switched on yet
+        links = [replace(link, routers=link.routers or (link.address.ip,)) for link in links]
     by_network = dict[object, Link]()
     for link in links:
         by_network.setdefault(link.network, link)
@@ -37,14 +41,21 @@ def choose_policy(
     dns_servers = options.dns
     lease_time = options.lease_time
     domain = options.domain
+    declined = {}  # the options for which the operator has answered "none", so that no default takes their place
     if is_new:
         leased = leased_span(earlier.store) if earlier.store else ()
         served = [completed(each, by_network[each.network], leased, dialogue) for each in served]
         if not dns_servers:
             usual = choose_resolvers(links[0], served[0].routers)
             dns_servers = dialogue.ask("DNS servers", ", ".join(map(str, usual)), addresses)
-        if not dns_servers:
+            if usual and not dns_servers:
+                declined[first_policy.DNS_SERVERS] = "[]"
+        if not dns_servers and not declined:
             dialogue.warn("found no resolver for clients. To name one: ddhcpctl config set dns-servers=ADDRESS")
+        for each in served:
+            if by_network[each.network].routers and not each.routers:
+                subnet = {"network": str(each.network), "options": {"routers": []}}
+                declined[f"subnet {each.network}"] = json.dumps(subnet)
         lease_time = lease_time or (first_policy.MESH_LEASE_TIME if options.mesh else first_policy.DEFAULT_LEASE_TIME)
     if not domain and names.DOMAIN.key not in earlier.policy:
         question = "Domain in which to answer DNS for the clients, such as home.arpa"
@@ -59,12 +70,12 @@ def choose_policy(
         first_policy.DNS_SERVERS: [str(each) for each in dns_servers or ()],
         first_policy.LEASE_TIME: lease_time,
     }
-    policy = first_policy.compose(earlier.policy, served, values)
+    policy = first_policy.compose({**earlier.policy, **declined}, served, values)
     has_served = earlier.daemon is not None or (earlier.store is not None and not is_only_imported(earlier.store))
     if is_new or options.old_files or not has_served:  # an existing installation keeps its values
         flags = {gateways.ROUTERS: options.router, gateways.DNS_SERVERS: options.dns}
         kept = [role for role, given in flags.items() if given]
-        policy = gateways.without_own_address(policy, [*_further_links(earlier), *links], kept, dialogue)
+        policy = gateways.with_this_server(policy, [*_further_links(earlier), *links], kept, dialogue)
     has_ipv6_subnet = any(key.startswith("subnet ") and ":" in key for key in earlier.policy)
     if not has_ipv6_subnet:
         policy = with_ipv6(policy, links[0].interface, dialogue, is_wanted=options.ipv6)
@@ -89,7 +100,8 @@ def _read_history(answer: str) -> str:
 def given_for(options: argparse.Namespace, link: Link) -> Served:
     """Return the ranges and routers among the flags that belong to an interface's network."""
     ranges = [each for each in options.range or () if each.first in link.network]
-    return Served(link.network, ranges, [each for each in options.router or () if each in link.network])
+    routers = [each for each in options.router or () if isinstance(each, str) or each in link.network]
+    return Served(link.network, ranges, routers)
 
 
 def completed(given: Served, link: Link, leased: Sequence[int], dialogue: Dialogue) -> Served:

@@ -28,6 +28,7 @@ DDNS = StoredFile(".ddns", is_durable=True, backup="sqlite")  # the names that m
 FORMER_KEY = StoredFile(".former-key", is_durable=True, backup=None)  # a restore must not revive a revoked key
 ADDRESS = StoredFile(".address", is_durable=False, backup="bytes")  # this node's address in etcd
 ALERTS = StoredFile(".alerts", is_durable=False, backup="bytes")  # current findings and unsent alerts
+DEFAULTS = StoredFile(".defaults", is_durable=False, backup="bytes")  # the router and DNS servers that were found
 DEVICES = StoredFile(".devices", is_durable=False, backup="bytes")  # the devices that are no longer new
 LOCK = StoredFile(".lock", is_durable=False, backup=None)  # held by the daemon
 NAMES = StoredFile(".names", is_durable=False, backup="bytes")  # when each client first used its name
@@ -43,6 +44,7 @@ ALL = (
     FORMER_KEY,
     ADDRESS,
     ALERTS,
+    DEFAULTS,
     DEVICES,
     LOCK,
     NAMES,

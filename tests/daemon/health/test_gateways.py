@@ -38,34 +38,18 @@ def set_up(lan, named, gateways):
             server.feed_event(e.Reconfigure(replace(server.node.config, options=options)))
 
 
-def problems(server):
-    return [each["name"] for each in server.ask("status")["problems"]]
-
-
 @pytest.mark.parametrize(
     ("named", "gateways", "expected"),
-    [(None, 2, set()), (FIRST, 2, {ROUTER, DNS}), (FIRST, 1, {DNS}), (VIRTUAL, 2, {DNS})],
+    [(None, 2, set()), (FIRST, 2, {DNS}), (FIRST, 1, {DNS}), (VIRTUAL, 2, {DNS})],
     ids=["each names itself", "one of two", "the only one", "virtual"],
 )
-def test_a_warning_says_that_all_clients_depend_on_one_of_several_gateways(lan, named, gateways, expected):
+def test_a_common_router_is_no_fault_although_another_server_forwards(lan, named, gateways, expected):
     set_up(lan, named, gateways)
     compare(lan)
-    assert [ROUTER in problems(server) for server in lan.servers] == [ROUTER in expected] * 2
     found = {each["name"] for each in lan.servers[1].ask("check")["findings"]}
     assert found & {ROUTER, DNS, "no-router", "no-dns-server"} == expected
     warned = ["as their router" in server.ask("status")["stop"]["reason"] for server in lan.servers]
     assert warned == [named != VIRTUAL, named is None]
-
-
-def test_the_warning_ends_when_the_subnet_has_one_router_on_purpose(lan):
-    set_up(lan, FIRST, 2)
-    compare(lan)
-    server = lan.servers[0]
-    (warning,) = [each for each in server.ask("check")["findings"] if each["name"] == ROUTER]
-    values = {"options.routers": dotted(FIRST), "dhcp.single-server-subnets": warning["subnets"]}
-    server.ask("config-set", values=values)
-    compare(lan)
-    assert ROUTER not in problems(server)
 
 
 def test_a_server_that_routes_through_its_partner_is_no_second_gateway(lan):
@@ -75,7 +59,8 @@ def test_a_server_that_routes_through_its_partner_is_no_second_gateway(lan):
         link = replace(lan.client_link(number), name="uplink", address=0x0A090001 + number, surroundings=host)
         server.feed_event(e.ClientLinkUp(link))
     compare(lan)
-    assert ROUTER not in problems(lan.servers[0])
+    reported = [server.ask("partner-setup")["servers"][0]["gateways"] for server in lan.servers]
+    assert list(map(bool, reported)) == [False, True]
 
 
 @pytest.mark.parametrize("is_on_batman", [False, True])

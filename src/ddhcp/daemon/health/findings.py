@@ -341,8 +341,8 @@ STATUS_FINDINGS: Final = (
     FindingType(
         "router-not-redundant",
         "Router not redundant",
-        "All clients get one DHCP server as their router, although another routes too.",
-        "Remove `routers`, name a virtual address, or list the subnet in `single-server-subnets`.",
+        "Only version 0.9 reports this: all clients get one DHCP server as their router, although another forwards.",
+        "Nothing, unless both are meant as routers; then upgrade them, and set `routers` to `this-server`.",
         Impact.FAILOVER,
         page="how-to/mesh.md#servers-on-the-gateways",
     ),

@@ -33,7 +33,7 @@ from .rivals import blame_rivals, rival_findings, rivals_on_client_links
 from .sources import AlertSender, Daemon
 from .stop_safety import stop_safety
 from .subnet_redundancy import SubnetRedundancy
-from .subnets import disagreements, sole_routers, subnet_findings
+from .subnets import disagreements, subnet_findings
 from .unserved_clients import service_findings
 
 if TYPE_CHECKING:
@@ -131,7 +131,6 @@ class Health:
         failover = FailoverVerdict(judged, self._host.shared_config.effective.settings)
         if not totals.is_learning:  # until then, this server may not know its peers
             found += failover.findings(has_partners=has_partners)
-        found += sole_routers(node, self._cluster.evidence, self._host.shared_config.effective.settings, now)
         admitted = admission(node, judged)
         found += admitted.findings()
         found += service_findings(node, redundancy, now)

@@ -5,7 +5,6 @@ A *room* is a group of pools that serve the same clients, such as two subnets on
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -14,9 +13,7 @@ from ...core import Node
 from ...core.inspection.room import Room
 from ...core.pool import dotted
 from ...core.views import RedundancyView
-from ...primitives.identifiers import NO_PEER, NodeIdentity
-from ...settings import Settings, dhcp
-from ..cluster.evidence import Evidence
+from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
 from .occurrences import Finding, finding
 from .redundancy import takeover_needs
@@ -150,26 +147,6 @@ def disagreements(node: Node, now: float) -> Iterator[Finding]:
     for address, found in [each for each in differences.items() if each[0] in present][:MAX_NAMED]:
         text = f"Server {node_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
         yield finding("plans-differ", text)
-
-
-def sole_routers(node: Node, evidence: Evidence, settings: Settings, now: float) -> Iterator[Finding]:
-    """Report the subnets in which several partners route, but all name the same one as router."""
-    if not (partners := evidence.of_partners(now)):
-        return
-    reports = {**partners, node.inspect.address: evidence.reports[NO_PEER]}
-    on_purpose = set(map(str, settings[dhcp.SINGLE_SERVER_SUBNETS]))
-    gateways = [x for dated in reports.values() for x in dated.report.gateways if x.network not in on_purpose]
-    named = {(x.network, *x.routers) for x in gateways if x.address not in x.routers}
-    choices = Counter(network for network, *_ in {(x.network, *x.routers) for x in gateways})
-    for peer, dated in reports.items():
-        followed = [x.network for x in dated.report.gateways if (x.network, x.address) in named]
-        if networks := [network for network in followed if choices[network] == 1]:
-            text = (
-                f"All clients in {listed(networks)} get {node_name(node, peer)} as their router, so they reach no "
-                "other network while it is down. Another server routes too. Remove `routers`, so that each names "
-                "itself, or name a virtual address (VRRP). To keep one router, set `single-server-subnets`."
-            )
-            yield finding("router-not-redundant", text, subjects=networks, subnets=networks)
 
 
 def node_name(node: Node, address: NodeIdentity) -> str:

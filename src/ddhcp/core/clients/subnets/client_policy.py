@@ -325,7 +325,7 @@ class PolicyResolver(Component):
             return True
         plan = self._plan
         routers = addresses_in(self.node_options.get(c.OPT_ROUTER, b""))
-        if not routers or self._policy.serves_links:  # the routers' network may yet appear with an interface
+        if not routers or c.THIS_SERVER in routers or self._policy.serves_links:  # a link may yet bring their network
             return False
         return not any(
             plan.scope_at(router) is not None or any(router in network for network in plan.networks)

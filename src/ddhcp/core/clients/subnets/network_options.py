@@ -39,6 +39,11 @@ def network_options(
     only in the network that contains their gateway. ``is_unfiltered``: they are all sent, because this is the only
     network, or the routers lie outside all networks on purpose.
     """
+    configured = dict(configured)
+    own = [] if link is None else [own_address(link, network)]
+    for code in (c.OPT_ROUTER, c.OPT_DNS):
+        if c.THIS_SERVER in (named := addresses_in(configured.get(code, b""))):
+            configured[code] = b"".join(_bytes(own if each == c.THIS_SERVER else [each]) for each in named)
     options = {
         c.OPT_SUBNET_MASK: GivenOption(_mask(network), FROM_NETWORK),
         c.OPT_BROADCAST: GivenOption(_bytes([network.last]), FROM_NETWORK),
@@ -49,8 +54,8 @@ def network_options(
             global_options[code] = GivenOption(routes_through(configured[code], network.__contains__))
     replaced = replaced_options(network, configured) if subnet is not None else ()
     options |= {code: option for code, option in global_options.items() if code not in replaced}
-    if link is not None and c.OPT_SERVER_ID not in configured:
-        options[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this server")
+    if own and c.OPT_SERVER_ID not in configured:
+        options[c.OPT_SERVER_ID] = GivenOption(_bytes(own), "the address of this server")
     if subnet is not None:
         subnet_options: Mapping[int, bytes] = subnet.profile.options
         if subnet.routers:
