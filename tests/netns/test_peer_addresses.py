@@ -185,6 +185,24 @@ def test_a_virtual_link_local_address_is_never_used(make_mesh: Callable[[int], M
 
 
 @pytest.mark.slow
+def test_a_server_whose_link_local_address_is_taken_says_so_until_it_has_its_own(make_mesh, tmp_path):
+    with closing(DdhcpPair(make_mesh(2), tmp_path, QUICK)) as pair:
+        pair.start(*SERVERS)
+        pair.settle()
+        device = f"dev {layout.CLIENT_INTERFACE}"
+        inside(1, f"ip address add fe80::aaaa/64 {device} nodad")
+        for setting in ("accept_dad", "dad_transmits"):
+            inside(0, f"echo 1 > /proc/sys/net/ipv6/conf/{layout.CLIENT_INTERFACE}/{setting}")
+        inside(0, f"ip -6 address flush {device} scope link; ip address add fe80::aaaa/64 {device}")
+        assert pair.run_until(lambda: "may be a clone" in str(pair.status(0)["problems"]), PATIENCE_S)
+        assert "its own MAC address" in str(pair.status(0)["problems"])
+        inside(0, f"ip address add fe80::bbbb/64 {device}")
+        pair.lan.wait(pair.join(10), PATIENCE_S)
+        assert pair.run_until(lambda: are_partners(list(pair.lan.mesh.nodes.values()), 10), PATIENCE_S)
+        assert pair.duplicates() == []
+
+
+@pytest.mark.slow
 def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     with closing(DdhcpPair(make_mesh(2), tmp_path, QUICK)) as pair:
         pair.start(*SERVERS)

@@ -12,7 +12,7 @@ from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import Extension, decode, read_extension
 from ddhcp.swarm.identity import is_enveloped, open_envelope
-from support.swarm_helpers import SERVER_ID, message
+from support.swarm_helpers import message
 from support.virtual_swarm import VirtualSwarm
 
 MESH = NodeConfig(Pool(0x0A000000, 20, 4), tentative_timeout_s=15)
@@ -87,7 +87,9 @@ class VirtualMesh(VirtualSwarm):
         xid = next(self._xids)
         if device.is_offered:
             device.is_offered = False
-            request = message(c.REQUEST, device.number, xid, o50=device.address, o54=SERVER_ID)
+            request = message(
+                c.REQUEST, device.number, xid, o50=device.address, o54=self.client_link(device.node).address
+            )
         elif self.now < device.expires_at:
             request = message(c.REQUEST, device.number, xid, ciaddr=device.address)
         else:

@@ -23,6 +23,7 @@ Each of these questions has one owner:
 
 * what a client's key holds: ``../dhcp/keys.py``
 * whether a request or record is from a lease's client: ``relation`` in ``state/relation.py``
+* whether a peer is a partner: ``membership/layout.py``
 * how long a lease is, and why: ``LeaseTimes.length`` in ``bindings/lease_time.py``
 * how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
 * whether a grant came after a release: ``bindings/grant_order.py``
@@ -39,7 +40,7 @@ Each of these questions has one owner:
 Recurring words (see also ``docs/reference/glossary.md``):
 
 * block: an aligned run of addresses. Its *owner* announces a *claim*, which keeps other nodes from taking the block
-* partner: a peer that serves the same clients. In a *mesh*, each node has clients of its own, and so no partners
+* partner: a peer that serves the same clients. A *mesh node* has clients of its own, and so no partner
 * replica set: the nodes (*members*) that store a block's leases. Each of them may renew those leases
 * allocator: the one member of a block's replica set that may assign a given free address
 * scope: addresses that serve the same clients: a subnet, a class's ranges in a subnet, or an IPv6 pool

@@ -55,7 +55,12 @@ class ServerLinkUp:
 
 @dataclass(slots=True, frozen=True)
 class ServerLinkDown:
-    """The server link is gone, down, or has no usable link-local address."""
+    """The server link is gone, down, or has no usable link-local address.
+
+    ``is_address_taken``: another machine on the link has that address, so this node may be a clone.
+    """
+
+    is_address_taken: bool = False
 
 
 @dataclass(slots=True, frozen=True)

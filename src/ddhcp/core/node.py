@@ -271,11 +271,11 @@ class Node:
             self._components.absences.on_peers_named(now)
 
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
-        self._components.identity.on_link_down()
+        self._components.identity.on_link_down(now, is_address_taken=event.is_address_taken)
         self._context.has_carrier = False
         # A dead partner takes down the carrier of a direct cable, and this node must go on serving.
         self._context.link_up = self._context.has_partner
-        self._components.detector.set_links(self._components.policies.all_links(), now)
+        self._components.layout.set_links(self._components.policies.all_links(), now)
 
     def _on_send_failed(self, event: e.SendFailed, now: float) -> None:
         if not self._context.has_partner:  # with a partner this counts as a partition, in which both keep serving

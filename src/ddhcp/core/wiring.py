@@ -74,6 +74,7 @@ from .membership.configuration_delay import ConfigurationDelay
 from .membership.discovery import PeerDiscovery
 from .membership.failure_detection import FailureDetector
 from .membership.foreign_servers import ForeignServers
+from .membership.layout import Layout
 from .membership.peer_activity import PeerActivity
 from .membership.peer_log import PeerLog
 from .membership.persisted_claims import PersistedClaims
@@ -154,6 +155,7 @@ class Components(State):
         learning = self.learning = Learning(self, discovery, sync)
         persisted_claims = self.persisted_claims = PersistedClaims(self)
         detector = self.detector = FailureDetector(self, standing, partners)
+        self.layout = Layout(self, discovery, detector)
         self.persisted_peers = PersistedPeers(self, partners, detector, persisted_claims)
         self.sightings = Sightings(self, self.persisted_peers)
         self.peer_log = PeerLog(self)
@@ -369,7 +371,7 @@ class Components(State):
         if self.dhcp6 is not None:
             served |= self.dhcp6.links.served()
         has_other_subnets = self.subnet_exchange.update(served, now)
-        self.detector.set_links(self.policies.all_links(), now)
+        self.layout.set_links(self.policies.all_links(), now)
         if only is None or has_other_subnets:
             self.supervisor.review_all()
         else:
@@ -383,7 +385,7 @@ class Components(State):
         self.context.link_up_at = now
         self.discovery.discover_peers(now)
         self.ownership.link_up(now)
-        self.detector.set_links(self.policies.all_links(), now)
+        self.layout.set_links(self.policies.all_links(), now)
 
     def ensure_supply(self, now: float) -> None:
         """Claim blocks for the directly attached clients if few addresses are free.
@@ -488,6 +490,10 @@ class Components(State):
         if peer.partner_address and not self.context.has_partner:
             self.context.has_partner = True
             self.ledger.note_changed()  # the ledger is stored only once there is a partner
+        elif peer.is_in_mesh and self.context.has_partner and self.context.has_carrier and not self.peers.partners:
+            self.context.has_partner = False  # the last partner has turned out to be a mesh node
+            self.losses.on_last_partner_gone()
+            self.absences.end_wait(now)
         self.ledger.needs_review = True
         self.persisted_peers.changed(peer, now)
         if peer.is_down:
@@ -496,7 +502,7 @@ class Components(State):
         self.absences.review(now)
         self.supervisor.on_peer_changed(peer, now)
         if not peer.is_unreachable:
-            if self.context.has_partner and peer.is_ddhcp and not peer.partner_address:
+            if self.context.has_partner and peer.is_ddhcp and not peer.partner_address and not peer.is_in_mesh:
                 self.discovery.probe(peer.address)  # only a HELLO makes a forgotten partner a partner again
             self.roster.on_peer_started(now)
             if self.dhcp6 is not None:

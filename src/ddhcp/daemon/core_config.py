@@ -261,6 +261,7 @@ def node_config(
             renewal_slack_s=settings[schema.RENEWAL_SLACK],
             policy=policy,
             server_duid=settings[schema.SERVER_DUID] or b"",
+            is_mesh_node=settings[schema.MESH],
             lead_time_s=settings[failover.LEAD_TIME],
             peer_down_after_s=failover.peer_down_after_s(settings),
             replicas=settings[schema.REPLICAS],

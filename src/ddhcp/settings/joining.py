@@ -9,13 +9,16 @@ from . import schema
 from .setting import Settings
 
 # What ``--mesh`` writes into a node's file. A node has few clients, and objections to a claim cross several radio hops.
-MESH_VALUES: Final = {schema.BLOCK_BITS.key: 2, schema.TENTATIVE_TIMEOUT.key: 15}
+MESH_VALUES: Final = {schema.MESH.key: True, schema.BLOCK_BITS.key: 2, schema.TENTATIVE_TIMEOUT.key: 15}
 
 
 def is_mesh_node(local: Settings) -> bool:
-    """Return whether a file is like that of ``--mesh``, although its operator may have tuned the values."""
+    """Return whether a file comes from ``--mesh``. Version 0.9 did not write ``mesh``, but only its other values."""
+    if local.is_given(schema.MESH):
+        return local[schema.MESH]
     has_backbone = local[schema.SERVER_INTERFACE] not in local[schema.CLIENT_INTERFACES]
-    return has_backbone and all(key in local.given for key in MESH_VALUES)
+    is_tuned = local.is_given(schema.BLOCK_BITS) and local.is_given(schema.TENTATIVE_TIMEOUT)
+    return has_backbone and is_tuned and not local[schema.AUTO_INTERFACES]
 
 
 def is_joining(local: Settings) -> bool:

@@ -101,6 +101,10 @@ AUTO_INTERFACES = Setting(
     "Also serve every other interface that has an address in a [[subnet]], unless a foreign DHCP server answers there",
     reloadable=True,
 )  # fmt: skip
+MESH = Setting(
+    "mesh", BOOLEAN, False,
+    "This server is a mesh node with clients of its own. It takes no failover partner, whatever the nodes' addresses",
+)  # fmt: skip
 IPV6_ONLY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "ipv6-only-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), (),
     "Client interfaces that get DHCPv6 but no DHCPv4, even if they have an IPv4 address", reloadable=True,
@@ -469,7 +473,7 @@ TABLES = {
 
 SETTINGS: tuple[Setting[object], ...] = (
     SERVER_INTERFACE, CLIENT_INTERFACES, AUTO_INTERFACES, IPV6_ONLY_INTERFACES, NETWORK_SETTING, BLOCK_BITS, NODE_NAME,
-    TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
+    MESH, TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARE_NEEDS_KEY, SHARED_CONFIG,
     SHARED_RESERVATIONS, WAIT_FOR_POLICY, MAY_DIFFER, PEERS, ROUTED_PORT,

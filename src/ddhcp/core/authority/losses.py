@@ -389,6 +389,7 @@ class Losses(Component):
         ledger = self._ledger
         for peer in self._peers.partners.values():
             self._review_partner(peer)
+        self._drop_mesh_nodes(now)
         if self._context.has_partner:
             self._review_stand_ins()
         for row in self.unmet():
@@ -404,6 +405,23 @@ class Losses(Component):
         ledger.leases_end_at = max([self._times.leases_end_at(x, None, x.lost_at()) for x in lost], default=LONG_AGO)
         self._use_acknowledged_terms()
         ledger.needs_review = False
+
+    def _drop_mesh_nodes(self, now: float) -> None:
+        """Delete the rows of mesh nodes, which would not update their terms. The wait for a lost store runs out."""
+        ledger = self._ledger
+        for row in list(ledger.rows.values()):
+            peer = self._peers.get(row.node)
+            if peer is None or not peer.is_in_mesh or peer.partner_address:
+                continue
+            if not row.is_replaced or now >= self._times.leases_end_at(row, None, row.lost_at()):
+                del ledger.rows[row.identifier]
+                ledger.is_unsaved = True
+
+    def on_last_partner_gone(self) -> None:
+        """Keep only the recorded losses, since no partner will update the other rows."""
+        ledger = self._ledger
+        ledger.rows = {key: row for key, row in ledger.rows.items() if row.loss is not None}
+        ledger.note_changed()
 
     def _use_acknowledged_terms(self) -> None:
         """Begin to use this node's new terms once every partner has stored them.

@@ -174,11 +174,13 @@ class Partners(Component):
         if any(self.state(peer).rank == TOGETHER for peer in replicas.peers):
             return True
         context = self._context
-        if not context.has_partner and context.is_replicated and context.assumes_partition:
+        if any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values()):
+            return True
+        if context.is_replicated and context.assumes_partition:
             # The rest of a mesh takes the block for empty, and relies on the lead time if this node loses its store.
             first = context.pool.first_address(replicas.index)
             return any(keeps_lead_time(peer) and peer.knows(first) and self._may_run(peer, now) for peer in self._peers)
-        return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
+        return False
 
     def _may_run(self, peer: Peer, now: float) -> bool:
         return not peer.is_down and not peer.has_left and self._peers.is_active(peer, now)
@@ -351,7 +353,7 @@ class Partners(Component):
         self._context.internal_events.append(PeerChanged(peer))
 
     def on_return(self, peer: Peer) -> None:
-        """When a peer that was declared down is heard again, forget its handover: this node has since taken over."""
+        """Forget the handover of a peer that is heard again after this node's takeover, or is no partner any more."""
         peer.has_handed_over = False
 
     def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:

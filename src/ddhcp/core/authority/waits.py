@@ -262,7 +262,8 @@ class Waits(Component):
             return wait  # this node has not watched the server, so the ledger alone decides
         # ``gone_at`` is the end of the wait for any block, as computed when the peer was declared down, and infinity
         # before that. The ledger may give an earlier end for this block.
-        is_shorter = peer.is_down and bool(rows) and wait.ends_at < peer.gone_at
+        is_listed = bool(rows) and (bool(peer.partner_address) or self._ledger.present(node) is not None)
+        is_shorter = peer.is_down and is_listed and wait.ends_at < peer.gone_at
         is_mesh_node = peer.is_down and not peer.partner_address and not rows  # it leases in its share at full length
         return wait if is_shorter else Wait(SERVED_ALONE if is_mesh_node else wait.reason, peer.gone_at)
 

@@ -34,6 +34,7 @@ from ...swarm.constants import (
     CAN_NAME,
     CAN_STAND_BY,
     CAN_WIDEN,
+    IS_MESH_NODE,
     IS_SLOW,
     WANTS_STANDBY,
 )
@@ -79,8 +80,8 @@ def retries_elsewhere(peer: Peer, *, is_starting: bool) -> bool:
 
 
 def may_have_replicas(peer: Peer) -> bool:
-    """Return whether other nodes may store a peer's leases."""
-    return peer.is_ddhcp
+    """Return whether other nodes may store a peer's leases. A peer that was never heard may run ddhcp."""
+    return peer.is_ddhcp or peer.heard_at == LONG_AGO
 
 
 def stores_replicas(peer: Peer) -> bool:
@@ -89,8 +90,8 @@ def stores_replicas(peer: Peer) -> bool:
 
 
 def answers_lookups(peer: Peer) -> bool:
-    """Return whether a peer confirms a client's address (LOOKUP, LOCATE)."""
-    return peer.can(CAN_LOOKUP)
+    """Return whether a peer answers LOOKUP. If it was never heard, its replicas may."""
+    return peer.can(CAN_LOOKUP) or peer.heard_at == LONG_AGO
 
 
 def follows_redirects(peer: Peer) -> bool:
@@ -212,6 +213,11 @@ def keeps_lead_time(peer: Peer) -> bool:
 def reads_possible_claims(peer: Peer) -> bool:
     """Return whether a peer ignores a possible claim of a node that it has heard. Both rules came with version 0.9."""
     return keeps_lead_time(peer)
+
+
+def is_mesh_node(peer: Peer) -> bool:
+    """Return whether a peer's operator has declared it a mesh node."""
+    return peer.can(IS_MESH_NODE)
 
 
 def is_slow(peer: Peer) -> bool:

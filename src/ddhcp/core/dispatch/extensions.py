@@ -120,7 +120,7 @@ class ExtensionDispatcher:
             components.activity.on_keepalive(peer, now)
         components.load_balancer.on_hello(peer, message.served)
         components.persisted_peers.on_hello(peer, now)
-        components.detector.on_hello(peer, message.served, now)
+        components.layout.on_hello(peer, message.served, now)
         if components.channels.on_hello(peer, now) and message.hands_over:
             components.detector.on_handover(peer)
         if is_new and not peer.has_left:
@@ -142,7 +142,7 @@ class ExtensionDispatcher:
         components.subnet_exchange.on_message(message, peer, now)
         components.lowered_terms.review(now)
         if peer.is_ddhcp and description_before != _description(peer):
-            components.detector.on_subnets(peer, now)
+            components.layout.review(peer, now)
             components.supervisor.on_candidate(peer, now)
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:

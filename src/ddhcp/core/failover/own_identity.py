@@ -90,8 +90,13 @@ class OwnIdentity(Component):
         for replicas in self._replica_sets.all():
             self._replica_sets.close(replicas.index)
 
-    def on_link_down(self) -> None:
-        """Pause the check for a clone, which starts over with the link."""
+    def on_link_down(self, now: float, *, is_address_taken: bool) -> None:
+        """Pause the check for a clone, which starts over with the link.
+
+        A clone with its original's MAC address gets no link, and so cannot ask. That node stays in the check.
+        """
+        if is_address_taken:
+            self._begin_clone_check(now)
         self._check_at = math.inf
 
     def _settle(self, now: float, *, has_changed: bool, may_be_clone: bool = False) -> None:

@@ -73,6 +73,11 @@ class Peer:
     hello_at: float = -math.inf  # when this node last asked
     was_asked_by_unicast: bool = False  # this node has also asked by unicast, after the multicasts were ignored
 
+    # Whether it may be a partner, membership/layout.py.
+    client_addresses: tuple[Address, ...] = ()  # one for each client link in its last HELLO
+    addresses_since: float = -math.inf
+    is_in_mesh: bool = False  # it or this node is known as a mesh node, so a common subnet makes them no partners
+
     # Its claims, membership/peer_activity.py.
     claims_at: float = 0.0  # its last announcement; 0 without one
     claimed_until: float = -math.inf  # no claim of it that is known here ends later

@@ -107,6 +107,11 @@ class Inspection(Component):
         return self._context.address
 
     @property
+    def may_be_clone(self) -> bool:
+        """Whether this node allocates nothing, because another process may have its identity."""
+        return self._context.transport.is_checking
+
+    @property
     def is_muted(self) -> bool:
         """Whether this node sends nothing to its partners, because it cannot write to its store."""
         return self._context.is_muted

@@ -22,7 +22,7 @@ from ...swarm import (
     VERSION,
     Hello,
 )
-from ...swarm.constants import IS_SLOW, WANTS_STANDBY
+from ...swarm.constants import IS_MESH_NODE, IS_SLOW, WANTS_STANDBY
 from ..compat.capabilities import CAPABILITIES
 from ..compat.classic import is_classic
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
@@ -66,6 +66,8 @@ class PeerDiscovery(Component):
         capabilities = CAPABILITIES | (WANTS_STANDBY if self._demand.floating else 0)
         if context.is_slow:
             capabilities |= IS_SLOW
+        if context.config.is_mesh_node:
+            capabilities |= IS_MESH_NODE
         return Hello(
             wants_answer, capabilities, context.incarnation, context.config.software, plan=self._leases.plan.digest,
             served=context.served, name=context.config.name, subnets=context.subnets_digest,

@@ -1,4 +1,4 @@
-"""Failure detection: which peers are failover partners, and when a peer counts as down.
+"""Failure detection: when a peer counts as down. ``layout.py`` decides which peers are failover partners.
 
 A peer is *unreachable* when it stops acknowledging (``replication/lease_sync.py``). That never frees an address:
 silence does not prove death. The peer is *down* once the operator, a timer or the etcd registry declares it so. It is
@@ -25,7 +25,7 @@ from ...swarm import ServedLink
 from ...swarm.identity import Roster, RosterBeacon
 from ..authority.partners import AFTER_DECLARATION, AFTER_RETIREMENT, HEARS_NO_CLIENT, HEARS_NO_PARTNER, Partners
 from ..authority.standing import Standing
-from ..compat.capabilities import joins_replica_sets, reads_beacon_flags, takes_handovers
+from ..compat.capabilities import reads_beacon_flags, takes_handovers
 from ..effects import SendDhcp, SendDhcp6
 from ..events import ClientLink
 from ..identity.peer import Peer
@@ -68,7 +68,6 @@ class FailureDetector(Component):
         self._standing = standing
         self._partners = partners
         self._links: dict[str, ClientLink] = {}
-        self._served: dict[NodeIdentity, tuple[ServedLink, ...]] = {}  # by peer: the client links in its last HELLO
         self._last_retired: Peer | None = None  # the last retired partner, once it has left the tables
         self._listening_since = math.inf  # infinity while this node has no link on which it could hear a partner
         self._check_at = math.inf
@@ -84,41 +83,16 @@ class FailureDetector(Component):
                 # Time in which this node hears nothing must not count as a peer's silence.
                 silent.silent_since = math.inf
         self.review_routes()
-        for address, served in list(self._served.items()):
-            peer = self._peers.get(address)
-            if peer is not None:
-                self.on_hello(peer, served, now)
 
-    def on_hello(self, peer: Peer, served: tuple[ServedLink, ...], now: float) -> None:
-        """Make a peer a failover partner if it serves the same clients."""
-        if not joins_replica_sets(peer):
-            self._set_partner(peer, NO_ADDRESS)
-            return
-        if peer.address in self._served or len(self._served) < MAX_PARTNERS:
-            self._served[peer.address] = served  # for client links that come up later
-        theirs = [link.address for link in served if not is_own_slot(link)]
-        # In a mesh all nodes have the same address, each on its own client network. That makes no partner.
-        addresses = [address for address in theirs if not any(link.has(address) for link in self._links.values())]
-        shared = [address for address in addresses if self._link_to(address) is not None]
-        if not shared and addresses and self._shares_relays(peer):  # partners without a common client link
-            shared = addresses
-        has_room = bool(peer.partner_address) or len(self._peers.partners) < MAX_PARTNERS
-        if shared and self._context.is_replicated and has_room:
-            self._set_partner(peer, shared[0])
+    def end_partnership(self, peer: Peer) -> None:
+        """Treat a partner as a mesh node from now on. While it is missing or has taken over, its waits must go on."""
+        is_missing = peer.is_down or peer.has_left or (peer.has_failed and peer.heard_at <= peer.failed_at)
+        if peer.partner_address and not is_missing and not peer.takeover_rank:
+            self._partners.on_return(peer)
+            self.set_partner(peer, NO_ADDRESS)
 
-    def _shares_relays(self, peer: Peer) -> bool:
-        """Return whether this node has relayed subnets, and a peer serves some of the same addresses."""
-        context = self._context
-        theirs = peer.served
-        if theirs is None or not context.config.policy.has_relays:
-            return False
-        return any(theirs.overlaps(first, last) for first, last in context.served_addresses.spans)
-
-    def on_subnets(self, peer: Peer, now: float) -> None:
-        """Reconsider whether a peer is a failover partner, now that its subnet list has arrived."""
-        self.on_hello(peer, self._served.get(peer.address, ()), now)
-
-    def _set_partner(self, peer: Peer, address: Address) -> None:
+    def set_partner(self, peer: Peer, address: Address) -> None:
+        """Make a peer a failover partner with that client address, or no partner (0)."""
         if peer.partner_address != address:
             self._peers.set_partner(peer, address)
             self.review_routes()
@@ -128,11 +102,11 @@ class FailureDetector(Component):
         """Note whether any routed peer lacks a common client link, on which it could send beacons."""
         partners = self._peers.partners
         self._context.has_remote_peer = any(
-            node not in partners or self._link_to(partners[node].partner_address) is None
+            node not in partners or self.link_to(partners[node].partner_address) is None
             for node in self._context.transport.routed()
         )
 
-    def _link_to(self, address: Address) -> tuple[str, int] | None:
+    def link_to(self, address: Address) -> tuple[str, int] | None:
         """Return the client link in whose network ``address`` lies, and this node's address there."""
         for link in self._links.values():
             for own, prefix_len in link.addresses:
@@ -206,8 +180,8 @@ class FailureDetector(Component):
 
     def forget(self, peer: Peer) -> None:
         """Stop treating a peer as a failover partner."""
-        self._served.pop(peer.address, None)
-        self._set_partner(peer, NO_ADDRESS)
+        peer.client_addresses = ()
+        self.set_partner(peer, NO_ADDRESS)
 
     def remove_retired(self, peer: Peer) -> None:
         """Forget a retired peer. A former partner still gets beacons, since it may return without its server link."""
@@ -278,7 +252,7 @@ class FailureDetector(Component):
 
     def _send(self, address: Address, rank_and_flags: bytes, *, may_lack_arp: bool = False) -> None:
         """Send a beacon. ``may_lack_arp``: the receiver's ARP replies may be lost, so also send a broadcast frame."""
-        route = self._link_to(address)
+        route = self.link_to(address)
         if route is None or self._context.is_muted:
             return
         link, source = route

@@ -148,7 +148,7 @@ class ClaimArbitration(Component):
 
         The claimant may not know that node. And that node's ring lacks the nodes that have joined during its silence.
         """
-        if self._context.has_partner or not self._requires_consent or claimant.joined_at == LONG_AGO:
+        if not self._requires_consent or claimant.joined_at == LONG_AGO:
             return None
         joined_at = claimant.joined_at
         for address in self._arbiters_of(index, now, 1 + MAX_NEWCOMERS):
@@ -156,7 +156,8 @@ class ClaimArbitration(Component):
             if peer is None:  # this node
                 return None
             if LONG_AGO < peer.heard_at < joined_at:
-                return peer
+                # A server that joins the partners learns of a silent one from the ledger.
+                return None if peer.partner_address and not claimant.is_in_mesh else peer
             joined_at = min(joined_at, peer.met_at)
         return None
 
@@ -360,7 +361,7 @@ class ClaimArbitration(Component):
         Each inquiry goes to another peer, since one may have restarted too.
         """
         context = self._context
-        if not blocks or context.has_partner or not self._requires_consent:
+        if not blocks or not self._requires_consent:
             return
         if now > context.link_up_at + context.silence_s:
             return  # a node that has been silent since this start has lost its share

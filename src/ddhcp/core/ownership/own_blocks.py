@@ -288,7 +288,7 @@ class OwnBlocks(Component):
         self._disown(block)
         replicas = self._replica_sets.get(block.index)
         silent = None if replicas is None else self._silences.note_release(replicas, now)
-        if silent is not None and not self._context.has_partner:
+        if silent is not None and not silent.partner_address:
             # Any node may claim the block next, but only its members know that a silent one may have taken it over.
             notice = HeardClaim(block.index, NOTICE_S, silent.node_id, silent.address)
             self._context.multicast_extension(Hearsay((notice,)), for_ddhcp=True)

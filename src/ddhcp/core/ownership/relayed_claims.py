@@ -78,7 +78,7 @@ class RelayedClaims(Component):
         The blocks are sent as claims that expire after a second. The peer thus remembers each silent owner, and
         prefers other blocks, but is not kept out of these (``state/silences.py``).
         """
-        if self._context.has_partner or now > peer.joined_at + self._context.config.block_timeout_s:
+        if peer.partner_address or now > peer.joined_at + self._context.config.block_timeout_s:
             return
         claims = [
             HeardClaim(index, NOTICE_S, owner.node_id, owner.address)

@@ -68,10 +68,11 @@ class DataLoss(Component):
         return SaveNode(replace(self._standing.stored(node), ledger=self._encoded_ledger, ledger_at=self._encoded_at))
 
     def save_ledger(self, now: float) -> None:
-        """Store the ledger if it has changed, unless this node is on its own or in a mesh."""
+        """Store the ledger if it has changed, unless this node has always been on its own or in a mesh."""
         ledger = self._ledger
         context = self._context
-        if ledger.is_unsaved and (context.has_partner or any(row.node != SELF for row in ledger.rows.values())):
+        is_kept = context.has_partner or bool(self._encoded_ledger)
+        if ledger.is_unsaved and (is_kept or any(row.node != SELF for row in ledger.rows.values())):
             # The store need not list the reservations that all partners are known to have.
             hosts_known = [row.hosts_known_at for row in self._times.rows_with_leases(None, now) if row.is_partner]
             self._encoded_ledger = write_ledger(ledger, context.address, now, min(hosts_known, default=math.inf))

@@ -51,6 +51,8 @@ class LedgerExchange(Component):
 
         A joining server replicates before it has the client link that makes it a partner.
         """
+        if peer.is_in_mesh and not peer.partner_address:
+            return False
         if not self._context.has_partner:
             has_lost_store = any(row.is_replaced and row.node == SELF for row in self._ledger.rows.values())
             return has_lost_store and self._is_listed(peer)
@@ -104,5 +106,6 @@ class LedgerExchange(Component):
         if theirs is None:
             self._context.count("swarm.drop.extension-malformed")
             return
-        self._losses.merge(theirs, channel.peer, now, is_rolled_back=channel.is_behind)
+        if channel.peer.partner_address or not channel.peer.is_in_mesh:
+            self._losses.merge(theirs, channel.peer, now, is_rolled_back=channel.is_behind)
         channel.has_named_store = True

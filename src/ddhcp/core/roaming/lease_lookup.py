@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from ...primitives.identifiers import HOME_SCOPE, NO_ADDRESS, Address, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import HOME_SCOPE, NO_ADDRESS, NO_PEER, Address, NodeIdentity, ScopeNumber
 from ...swarm import Found, Locate, LookupMessage, Redirect, WantedClient
 from ..authority.authority import Authority
 from ..bindings.client_request import Applicant, ClientRequest
@@ -132,17 +132,23 @@ class Lookup(Component):
         query = _Query(request, self._leases.plan.scope_at(address) or HOME_SCOPE)
         return (request.xid, request.chaddr) in self.pending or self._query_owner(query, address, now)
 
-    def _query_owner(self, query: _Query, address: Address, now: float) -> bool:
-        """Send a LOOKUP for ``address`` to its owner. Returns False if the owner cannot be asked."""
+    def _query_owner(self, query: _Query, address: Address, now: float, named: NodeIdentity = NO_PEER) -> bool:
+        """Send a LOOKUP for ``address`` to its owner. Returns False if the owner cannot be asked.
+
+        An owner that had failed before this node started may be known only as a registrar has ``named`` it. Its
+        replicas then answer.
+        """
         owner = self._authority.node_for(address, now)
-        peer = self._peers.get(owner) if owner is not None else None
-        if peer is None or not answers_lookups(peer) or self.pending.is_full:
+        if owner is None and not self._peers.has_heard(named):
+            owner = named
+        if not owner or owner == self._context.address or self.pending.is_full:
             return False
-        is_partner = bool(peer.partner_address)
-        if is_partner and peer.is_unreachable:
+        peer = self._peers.get(owner)
+        is_partner = peer is not None and bool(peer.partner_address)
+        if peer is not None and (not answers_lookups(peer) or (is_partner and peer.is_unreachable)):
             return False
         query.address = address
-        query.queried = (peer.address,)
+        query.queried = (owner,)
         if is_partner and self._leases.binding(address) is None:  # the partner may probe a free address first
             query.retried_until = now + self._context.config.policy.conflicts.probe_timeout_s + sum(DELAYS_S)
         self.pending.put((query.request.xid, query.request.chaddr), query, now)
@@ -207,9 +213,9 @@ class Lookup(Component):
     ) -> tuple[NodeIdentity, ...]:
         """Return the replicas to ask when the owner of an address does not reply."""
         peer = self._peers.get(owner)
-        if peer is None or not self._context.is_replicated or self._leases.at(address) is not None:
+        if not self._context.is_replicated or self._leases.at(address) is not None:
             return ()
-        if is_first and not self._peers.is_missing(peer, now):
+        if is_first and peer is not None and not self._peers.is_missing(peer, now):
             return ()
         return self._placement.likely_replicas(self._context.pool.index_of(address), owner, now)
 
@@ -280,7 +286,7 @@ class Lookup(Component):
                 return True
         if query.address is None:  # the reply to a LOCATE: the owner of the named address must confirm it
             self.pending.take(key)
-            if not self._query_owner(query, message.address, now):
+            if not self._query_owner(query, message.address, now, message.owner):
                 self._resolve(query, None)
         elif peer.address == query.queried[0]:  # not the owner after all, and no time is left to ask another
             self._resolve(query, None)

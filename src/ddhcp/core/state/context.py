@@ -91,6 +91,7 @@ class Context:
     ``link_up``, ``link_up_at``: whether and since when the server link counts as up.
     ``has_carrier``: the link really works. A node with ``has_partner`` counts the link as up even without carrier,
         since a dead partner takes down the carrier of a direct cable.
+    ``has_partner``: outlasts a partner's death and retirement. A mesh rule asks about the peer concerned instead.
     ``has_remote_peer``: a routed peer shares no client link with this node.
     ``can_commit``: writes to the lease store succeed. ``is_slow``: its disk or CPU delays answers by seconds.
     ``served``: the client links advertised in HELLO.

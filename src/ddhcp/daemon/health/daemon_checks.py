@@ -101,7 +101,10 @@ def _server_link(node: Node, daemon: DaemonState) -> Iterable[Finding]:
         return
     serves_on = node.inspect.can_announce  # true in a server that has had a partner
     causes = ["client-link-down"] if daemon.server_interface in daemon.clients_missing else []
-    if serves_on:
+    if node.inspect.may_be_clone:
+        serves_on = False
+        impact, outlook = Impact.SOME_DEVICES, " This server may be a clone, and so serves no new device."
+    elif serves_on:
         impact, outlook = None, ""
         causes.append("peer-missing")  # a dead partner takes down the carrier of a direct cable
     elif node.inspect.stores_claimed_block():

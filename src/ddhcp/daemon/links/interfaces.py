@@ -74,6 +74,7 @@ class Interface:
     * ``link_locals``: the usable IPv6 link-local addresses, 16 bytes each.
     * ``link_local``: the one of them that belongs to this host rather than to VRRP or the like, once it is usable.
     * ``ipv6``: the other IPv6 addresses with their prefix lengths; also tentative ones, but no temporary ones.
+    * ``is_duplicate``: each link-local address has failed duplicate address detection (RFC 4862 5.4.5).
     * ``is_borrowed``: the interface has no IPv4 address, and ``ipv4`` is the configured server identifier.
     """
 
@@ -89,6 +90,7 @@ class Interface:
     link_locals: tuple[bytes, ...] = ()
     ipv6: tuple[tuple[int, int], ...] = ()
     is_borrowed: bool = False
+    is_duplicate: bool = False
 
 
 def get_interface(name: str) -> Interface | None:
@@ -108,7 +110,8 @@ def get_interface(name: str) -> Interface | None:
         _, _, index, flags, _ = _LINK_INFO.unpack_from(body)
         attributes = dict(read_attributes(body, _LINK_INFO.size))
         mac = attributes.get(_IFLA_ADDRESS, b"")
-        ipv4, link_locals, ipv6 = _addresses(kernel, index)
+        ipv4, tried, ipv6 = _addresses(kernel, index)
+    link_locals = {address: flags for address, flags in tried.items() if not flags & _IFA_F_DADFAILED}
     return Interface(
         name=name,
         index=index,
@@ -121,6 +124,7 @@ def get_interface(name: str) -> Interface | None:
         parent=_parent(attributes),
         link_locals=tuple(address for address, flags in link_locals.items() if not flags & _IFA_F_TENTATIVE),
         ipv6=tuple(sorted(ipv6)),
+        is_duplicate=bool(tried) and not link_locals,
     )
 
 
@@ -215,10 +219,10 @@ def _addresses(kernel: NetlinkClient, index: int) -> tuple[_Addresses4, dict[byt
         flags = _UINT32.unpack(attributes[_IFA_FLAGS])[0] if _IFA_FLAGS in attributes else low_flags
         if family == socket.AF_INET and len(address) == 4:
             ipv4.append((Address(int.from_bytes(address, "big")), prefix_len))
-        elif family == socket.AF_INET6 and not flags & _IFA_F_DADFAILED:
+        elif family == socket.AF_INET6:
             if address.startswith(LINK_LOCAL):
                 link_locals[address] = flags
-            elif not flags & _IFA_F_TEMPORARY:
+            elif not flags & (_IFA_F_TEMPORARY | _IFA_F_DADFAILED):
                 ipv6.append((int.from_bytes(address, "big"), prefix_len))
     return ipv4, link_locals, ipv6
 

@@ -8,6 +8,10 @@ from typing import Final
 _SETTINGS: Final = Path("/proc/sys/net/ipv6/conf")
 _MIN_MTU: Final = 1280  # RFC 8200 5; Linux disables IPv6 below this
 _NO_ADDRESS: Final = 1  # addr_gen_mode "none"
+DUPLICATE_ADDRESS: Final = (
+    "another machine has its link-local address, and probably its MAC address, as after copying a disk; give one of "
+    "the two its own MAC address, and take the interface down and up"
+)
 
 
 def diagnose_link_local(name: str, mtu: int, settings: Path = _SETTINGS, *, user: str = "peer traffic") -> str:

@@ -29,7 +29,7 @@ from ...core.records import StoredNode
 from ...swarm import DDHCP_GROUP
 from ..logs.event_log import EventLog
 from .interfaces import LINK_LOCAL, Interface, eui64_address, get_interface
-from .ipv6 import diagnose_link_local
+from .ipv6 import DUPLICATE_ADDRESS, diagnose_link_local
 from .link_states import UP, LinkStates, interface_fault
 from .named_peers import NamedPeers, RunInThread
 from .routed_link import RoutedLink, interface_for_address
@@ -270,7 +270,11 @@ class PeerLinks:
             self._detect_mesh(interface, now)
         if interface is not None and not fault:
             fault = self._open_link(interface, now)
-        if fault:
+        if interface is not None and interface.is_duplicate and fault:
+            self._close_link()
+            self._reported = None
+            self._feed(e.ServerLinkDown(is_address_taken=True), now)
+        elif fault:
             self._close_link_and_report(now)
             if self._has_routed_peers and not self.is_up:  # the routed port alone brings the link up
                 self._report_up(self._made_up_identity(interface), now)
@@ -328,6 +332,8 @@ class PeerLinks:
             return interface, interface_fault(interface)
         if not interface.mac:
             return interface, "it has no Ethernet address"
+        if interface.is_duplicate:
+            return interface, DUPLICATE_ADDRESS
         # Peers of older versions identify this node by its link-local address. So an address that it has used before is
         # preferred, as long as the interface still has that address.
         previous = [self._reported.address] if self._reported is not None else []
