@@ -17,7 +17,8 @@ else:
     try:
         from rich.console import Console, Group, RenderableType
         from rich.table import Table
-        from rich.text import Text
+
+        from .rich_text import Text
     except ModuleNotFoundError:
         from .rich_fallback import Console, Group, RenderableType, Table, Text
 

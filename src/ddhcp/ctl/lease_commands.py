@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
     """Print human-readable output unless ``--json`` is given."""
     if not options.json:
-        from .formatting import console  # lazy: rich is slow to import
+        from .formatting import Group, console  # lazy: rich is slow to import
 
-        console().print(render())
+        console().print(Group(render()), crop=False)  # outside a group, rich would convert a text to its own class
 
 
 def classic_leases_error() -> UnsupportedByClassic:

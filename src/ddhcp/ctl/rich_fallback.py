@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shutil
+import textwrap
 from collections.abc import Iterable
-from textwrap import wrap
 from typing import Any
+
+from ..console.wrapping import has_command, wrap
 
 RenderableType = object
 _MIN_WIDTH = 10  # columns shrink no further
@@ -30,7 +32,12 @@ class Text:
     def lines(self, width: int) -> Iterable[str]:
         """Yield the output lines, wrapped to ``width``."""
         for line in self.plain.split("\n"):
-            yield from [line] if self._no_wrap else wrap(line, width, break_on_hyphens=False) or [""]
+            if self._no_wrap:
+                yield line
+            elif has_command(line):
+                yield from wrap(line, width)
+            else:
+                yield from textwrap.wrap(line, width, break_on_hyphens=False) or [""]
 
 
 class Group:
@@ -97,8 +104,8 @@ class Console:
     def __init__(self, *, width: int | None = None, **_: object) -> None:
         self.width = width or shutil.get_terminal_size().columns
 
-    def print(self, what: object, *, soft_wrap: bool = False) -> None:
-        """Print a text or table; ``soft_wrap`` disables wrapping."""
+    def print(self, what: object, *, soft_wrap: bool = False, crop: bool = False) -> None:
+        """Print a text or table; ``soft_wrap`` disables wrapping. No line is ever cropped."""
         for line in _text(what).lines(1 << 16 if soft_wrap else self.width):
             print(line)
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import enum
-import textwrap
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+
+from ..console import wrapping
 
 WIDTH = 78
 MAX_STATEMENT = 60  # characters quoted from a statement
@@ -85,8 +86,8 @@ def counted(number: int, what: str) -> str:
 
 
 def wrap(text: str, indent: str = "") -> list[str]:
-    """Wrap a paragraph without breaking paths or setting names."""
-    lines = textwrap.wrap(printable(text), WIDTH - len(indent), break_long_words=False, break_on_hyphens=False)
+    """Wrap a paragraph without breaking commands, paths or setting names."""
+    lines = wrapping.wrap(printable(text), WIDTH - len(indent))
     return [indent + line for line in lines]
 
 

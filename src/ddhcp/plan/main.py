@@ -6,12 +6,12 @@ import argparse
 import dataclasses
 import json
 import sys
-import textwrap
 from collections.abc import Sequence
 
 from .. import __version__
 from ..console import output
 from ..console.durations import read_seconds
+from ..console.wrapping import fill
 from .sizing import Demand, Plan, PlanError, make_plan
 
 _EXAMPLES = (
@@ -101,7 +101,7 @@ def _show(plan: Plan) -> None:
     for name, value, meaning in rows:
         print(f"{name:{name_width}}  {value:>{value_width}}  {meaning}")
     for note in plan.notes:
-        print(textwrap.fill(f"note: {note}", 80))
+        print(fill(f"note: {note}", 80))
     options = f"-b {plan.block_bits} -s {plan.demand.spares} -o lease-time={plan.demand.lease_s}"
     print(f"\nddhcp -N {plan.pool} {options}")
 

@@ -7,11 +7,11 @@ settings, such as ``options``, are whole TOML tables; their key is then one of `
 from __future__ import annotations
 
 import re
-import textwrap
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from ..console.wrapping import wrap
 from ..core.clients.subnets.network_options import DEFAULT
 from ..core.policy import OWN_OPTIONS
 from ..core.views import NetworkView
@@ -53,7 +53,7 @@ def example() -> str:
 def _comment(text: str) -> str:
     lines: list[str] = []
     for paragraph in text.split("\n"):
-        lines += textwrap.wrap(paragraph, _WIDTH - 2, break_on_hyphens=False) or [""]
+        lines += wrap(paragraph, _WIDTH - 2) or [""]
     return "\n".join(f"# {line}".rstrip() for line in lines)
 
 

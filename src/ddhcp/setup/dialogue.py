@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 import sys
-import textwrap
 from collections.abc import Callable
 from typing import TypeVar
 
 from ..console.errors import StartError
+from ..console.wrapping import fill
 
 T = TypeVar("T")
 _COLUMNS = 79
@@ -28,7 +28,7 @@ class Dialogue:
 
     def say(self, text: str) -> None:
         """Report a step."""
-        print(textwrap.fill(text, _COLUMNS, break_on_hyphens=False, break_long_words=False), file=sys.stderr)
+        print(fill(text, _COLUMNS), file=sys.stderr)
 
     def warn(self, text: str) -> None:
         """Report something that the operator should act on."""

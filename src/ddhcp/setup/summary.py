@@ -8,13 +8,13 @@ it. The first functions look for particular findings in the daemon's status, whi
 from __future__ import annotations
 
 import os
-import textwrap
 from ipaddress import ip_address
 from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
 from ..console.phrases import counted, listed
+from ..console.wrapping import fill
 from ..control_protocol import commands
 from ..ctl import join_token
 from ..ctl.daemon_client import Object
@@ -124,7 +124,7 @@ def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None
 
 
 def _paragraph(words: str) -> list[str]:
-    return ["", textwrap.fill(safe(words), _COLUMNS, break_on_hyphens=False)]
+    return ["", fill(safe(words), _COLUMNS)]
 
 
 def _check_lines(check: replies.Check, attention: list[replies.Attention]) -> list[str]:
@@ -164,7 +164,7 @@ def _missing_lines(servers: list[str]) -> list[str]:
         "unusable. For a server that is off and will stay off, run here:"
     )
     remedies = [f"  ddhcpctl retire {quote(safe(each))}" for each in servers]
-    return ["", textwrap.fill(paragraph, _COLUMNS, break_on_hyphens=False), "", *remedies]
+    return ["", fill(paragraph, _COLUMNS), "", *remedies]
 
 
 def for_log(result: Object) -> str:
@@ -181,7 +181,7 @@ def text(result: Object, *, with_join_command: bool) -> str:
     paragraphs += [f"Also for {x['network']} on {', '.join(x['interfaces'])}." for x in result["further_subnets"]]
     if not result["serving"]:
         paragraphs = ["ddhcp runs, but serves no clients yet.", *result["problems"]]
-    lines = ["", *(textwrap.fill(each, _COLUMNS, break_on_hyphens=False) for each in paragraphs), ""]
+    lines = ["", *(fill(each, _COLUMNS) for each in paragraphs), ""]
     if result["serving"]:
         lines.append(f"Router     {', '.join(result['routers']) or 'none'}")
         lines.append(f"Resolvers  {', '.join(result['dns_servers']) or 'none'}")
