@@ -36,7 +36,7 @@ dhcp-option=option:router,192.168.1.1
 dhcp-option=option:dns-server,192.168.1.1
 dhcp-leasefile=/root/dnsmasq.leases
 END
-printf '[Service]\nExecStart=%s -k -C /etc/dnsmasq.conf\n[Install]\nWantedBy=multi-user.target\n' \
+printf '[Service]\nExecStart="%s" -k -C /etc/dnsmasq.conf\n[Install]\nWantedBy=multi-user.target\n' \
     "$(command -v dnsmasq)" >/etc/systemd/system/dnsmasq.service
 systemctl enable --now dnsmasq
 LAPTOP=$(address_of 01)
@@ -79,6 +79,11 @@ reports env "s['version'] == '$LAST_RELEASE'"
 serves_alone 2
 sh -ec "$BACKUP"
 sh -ec "$UPGRADE"
+serves_alone 2
+for command in status leases check; do  # the release imports modules of the new version, which may not fit
+    ddhcpctl $command >/root/said 2>&1 || true
+    [ -z "$(grep -E 'classic daemon|Traceback' /root/said)" ]
+done
 sh -ec "$RESTART"
 reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
 eventually has_partner env
@@ -93,6 +98,8 @@ PHONE=$(address_of 03)
 grep ^ip= <<<"$PHONE" >>/root/leased
 outside ip link set 2-eth0 nomaster
 sh -ec "$DOWNGRADE"
+ddhcpctl explain 192.168.1.9  # this version has kept its own modules
+reports env "s['version'] != '$LAST_RELEASE'"
 sh -ec "$RESTART"
 reports env "s['version'] == '$LAST_RELEASE'"
 [ "$(address_of 03)" = "$PHONE" ]

@@ -59,7 +59,9 @@ def links(isolated: None) -> Iterator[None]:
 
 
 @contextmanager
-def running(command: list[str], log: Path, ready: str = "blocks-claimed") -> Iterator[None]:
+def running(
+    command: list[str], log: Path, ready: str = "blocks-claimed", *, allows_errors: bool = False
+) -> Iterator[subprocess.Popen[bytes]]:
     """Run a server from the moment it logs ``ready``, and expect a clean exit."""
     environment = {**os.environ, "PYTHONPYCACHEPREFIX": str(ROOT / "build" / "bytecode")}
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -68,11 +70,11 @@ def running(command: list[str], log: Path, ready: str = "blocks-claimed") -> Ite
     try:
         wait_until(lambda: ready in log.read_text() or server.poll() is not None, TIMEOUT_S, ready)
         assert server.poll() is None, log.read_text()
-        yield
+        yield server
     finally:
         server.terminate()
         assert server.wait(TIMEOUT_S) == 0, log.read_text()
-    assert "Traceback" not in log.read_text()
+    assert allows_errors or "Traceback" not in log.read_text()
 
 
 def flags(directory: Path) -> list[str]:

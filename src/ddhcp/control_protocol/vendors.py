@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import mmap
 from bisect import bisect_left
-from functools import cache, lru_cache
+from functools import lru_cache
 from pathlib import Path
 
 _PREFIX_CHARACTERS = 6  # hex digits of the OUI
 _LOCALLY_ADMINISTERED = 2  # bit in the first byte; set in randomized addresses
 
-
-@cache
-def _listing() -> mmap.mmap:
-    with Path(__file__).with_name("vendors.txt").open("rb") as file:
-        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+# Mapped at import time: the daemon may lose access to the file when it drops privileges.
+with Path(__file__).with_name("vendors.txt").open("rb") as _file:
+    _LISTING = mmap.mmap(_file.fileno(), 0, access=mmap.ACCESS_READ)
 
 
 def vendor_of(mac: str) -> str | None:
@@ -27,10 +25,9 @@ def vendor_of(mac: str) -> str | None:
 @lru_cache(maxsize=4096)
 def _look_up(digits: str) -> str | None:
     """Find an OUI in the sorted file by bisection. It must be fast: lease searches run in the daemon's loop."""
-    listing = _listing()
 
     def line_at(offset: int) -> bytes:
-        return listing[listing.rfind(b"\n", 0, offset) + 1 : listing.find(b"\n", offset)]
+        return _LISTING[_LISTING.rfind(b"\n", 0, offset) + 1 : _LISTING.find(b"\n", offset)]
 
-    line = line_at(bisect_left(range(len(listing) - 1), digits.encode(), key=line_at)).decode()
+    line = line_at(bisect_left(range(len(_LISTING) - 1), digits.encode(), key=line_at)).decode()
     return line.removeprefix(digits) if line.startswith(digits) else None

@@ -21,8 +21,8 @@ from ..console.durations import duration
 from ..control_protocol import commands, node_table
 from ..control_protocol.protocol import Command, Request
 from .change_report import print_lines
-from .connection import CtlError, find_socket
-from .daemon_client import MAX_PAGE_SIZE, Daemon, Object, Printed, UnsupportedByClassic, map_of_blocks
+from .connection import CtlError, find_socket, terminate
+from .daemon_client import MAX_PAGE_SIZE, CommandFailed, Daemon, Object, Printed, UnsupportedByClassic, map_of_blocks
 from .explanation import explained
 from .lease_commands import (
     classic_leases_error,
@@ -338,7 +338,12 @@ def end_wait(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
 
 def drain(daemon: Daemon, options: argparse.Namespace) -> Printed:
-    reply = daemon.ask(commands.DRAIN)
+    try:
+        reply = daemon.ask(commands.DRAIN)
+    except CommandFailed:
+        terminate(daemon.path)
+        _say(options, "The daemon has failed to answer, so it was sent SIGTERM, which also drains and stops it.")
+        return {"draining": True}
     _say(options, f"The daemon is copying its leases to other servers and stopping. Blocks: {reply['blocks']}.")
     if reply["blocks"] and reply.get("takers") == 0:
         _say(options, "No other ddhcp server is known: its leases stay in this server's store.")

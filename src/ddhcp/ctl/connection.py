@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import signal
 import socket
 import stat
+import struct
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +18,7 @@ MAX_ANSWER = 1 << 28  # bytes read for --json; a block table of four million row
 CHUNK = 1 << 16
 CLASSIC_SOCKET_PATH = Path("/tmp/ddhcpd_ctl")
 SYSTEM_DIRECTORY = Path("/run/ddhcp")  # where daemons that root started have their sockets
+_UCRED = struct.Struct("iII")  # pid, uid, gid; see unix(7)
 
 
 class CtlError(Exception):
@@ -47,6 +50,29 @@ def ask(path: Path, request: Request, timeout_s: float = TIMEOUT_S) -> Iterator[
         raise CtlError(f"the daemon at {path} did not answer within {timeout_s:g} s") from None
     except OSError as error:
         raise CtlError(_describe_socket_error(path, error)) from None
+
+
+def process_of(path: Path) -> int:
+    """Return the ID of the process that listens on a control socket. Raises OSError."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(TIMEOUT_S)
+        connection.connect(str(path))
+        credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size)
+    return int(_UCRED.unpack(credentials)[0])
+
+
+def terminate(path: Path) -> None:
+    """Send SIGTERM to the ddhcp daemon that listens on a control socket. Raises :class:`CtlError`."""
+    refusal = f"the daemon at {path} has failed to answer, and its process is out of reach; send it SIGTERM"
+    try:
+        pid = process_of(path)
+        # A process outside this PID namespace has the number 0, which /proc lacks.
+        program = Path(f"/proc/{pid}/cmdline").read_bytes().partition(b"\0")[0]
+        if not os.path.basename(program).startswith(b"python"):  # ssh or socat, which forwards the socket
+            raise CtlError(refusal)
+        os.kill(pid, signal.SIGTERM)
+    except OSError:
+        raise CtlError(refusal) from None
 
 
 def find_socket(given: str | None = None) -> Path:

@@ -50,6 +50,10 @@ class UnsupportedByClassic(CtlError):
     """The control socket belongs to the C daemon ddhcpd, which lacks the requested JSON command."""
 
 
+class CommandFailed(CtlError):
+    """A ddhcp daemon has closed the connection without an answer, as after an internal error."""
+
+
 class Daemon:
     """A client for the daemon's control socket. All methods raise :class:`CtlError`."""
 
@@ -63,7 +67,7 @@ class Daemon:
         timeout_s = max(self._timeout_s, LONG_TIMEOUT_S if command.startswith(_SLOW_PREFIXES) else 0.0)
         answer = collect(ask(self.path, Request(Command.JSON, arguments={"command": command, **given}), timeout_s))
         if not answer:
-            raise UnsupportedByClassic(f"the classic daemon at {self.path} does not support {command!r}")
+            raise self.why_unanswered(command)
         try:
             value = json.loads(answer)
         except (ValueError, RecursionError):
@@ -71,6 +75,19 @@ class Daemon:
         if not isinstance(value, dict):
             raise CtlError(f"the daemon at {self.path} sent a reply that is not a JSON object")
         return cast("Reply", value)
+
+    def why_unanswered(self, command: str) -> CtlError:
+        """Return the error for a JSON command that got an empty answer.
+
+        A classic daemon answers so. So does a ddhcp before 0.10 once an upgrade has replaced the modules that it has
+        yet to import. Both still answer text commands, and only ddhcp counts its exceptions.
+        """
+        if b"\ndaemon.exceptions " not in self._request(Request(Command.STATISTICS)):
+            return UnsupportedByClassic(f"the classic daemon at {self.path} does not support {command!r}")
+        return CommandFailed(
+            f"the ddhcp daemon at {self.path} runs, but has failed to answer {command!r}; if ddhcp was upgraded since "
+            "the daemon started, restart the daemon; otherwise see its log"
+        )
 
     def status(self) -> replies.Status:
         """Fetch the node's status."""

@@ -22,6 +22,7 @@ from ..control_protocol.protocol import MAX_LOG_LEVEL, Command, Request, default
 from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
 from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket, printable
+from .daemon_client import Daemon
 
 _ACTIONS = (
     "blocks", "dhcp_options", "statistics", "reset_statistics", "set_option", "remove_option", "lease_time",
@@ -200,9 +201,10 @@ def _run_action(options: argparse.Namespace) -> int:
     answer = collect(chunks)
     if parser is None:
         data: dict[str, object] = {"ok": True}
+    elif not answer and parser is _parse_json:
+        raise Daemon(path).why_unanswered("status")
     elif not answer:
-        hint = "; a classic daemon does not know this request" if parser is _parse_json else ""
-        raise CtlError(f"the daemon at {path} closed the connection without an answer{hint}")
+        raise CtlError(f"the daemon at {path} closed the connection without an answer")
     else:
         data = dict(parser(answer.decode(errors="replace")))
     print(json.dumps(data, indent=2), flush=True)

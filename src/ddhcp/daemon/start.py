@@ -45,6 +45,7 @@ from .logs.setup import make_handler
 from .loop import Loop
 from .optional_parts import OptionalParts
 from .process.daemonize import Daemonizer, PidFile, wait_for_termination
+from .process.late_modules import KeptModules
 from .process.memory import settle_heap
 from .process.open_files import raise_open_file_limit
 from .process.privileges import Identity, create_directories, drop_privileges, find_identity, require_net_admin
@@ -146,8 +147,11 @@ def _run(
             create_directories([path.parent for path in (control, store) if path is not None], identity)
         if settings[schema.DAEMONIZE] or settings[schema.PID_FILE] is not None:
             stack.callback(PidFile(_pid_path(settings)).remove)
+        stack.enter_context(KeptModules())
         if identity is not None:
-            _preload_modules(settings, identity)
+            from .process.preload import preload_if_unreadable  # lazy, for less memory
+
+            preload_if_unreadable(identity)
             drop_privileges(identity, changes_routes=settings[schema.ROUTE_PREFIXES])  # before there are threads
 
         # Open the store and build the parts.
@@ -212,20 +216,6 @@ def _pool_text(settings: Settings, config: NodeConfig, clients: list[Interface])
     return str(subnets6[0].network) if subnets6 else "none"
 
 
-def _preload_modules(settings: Settings, identity: Identity) -> None:
-    """Preload lazily imported modules, which may be unreadable after dropping privileges."""
-    if settings[schema.HOOK] is not None:
-        import subprocess  # noqa: F401
-    from .process.preload import preload_if_unreadable
-
-    preload_if_unreadable(identity)
-    if settings[schema.HTTP_LISTEN] is not None:
-        from .http.service import require_libraries
-
-        require_libraries()
-        from .http import uvicorn_runner  # noqa: F401
-
-
 def _on_ready(daemonizer: Daemonizer | None, service: ServiceManager) -> None:
     if daemonizer is not None:
         daemonizer.ready()
@@ -240,21 +230,23 @@ def _prepare_http(settings: Settings) -> Callable[[OptionalParts], None]:
         return lambda parts: None
     from ..settings.listen_address import parse_listen
     from .http.access import load_access  # lazy, for faster startup
+    from .http.service import require_libraries
 
     access = load_access(settings)
+    require_libraries()
     return lambda parts: parts.open_http(parse_listen(listen), settings[schema.HTTP_NAMES], access)
 
 
 def _prepare_names(settings: Settings) -> Callable[[OptionalParts, Path | None], None]:
     """Return a function that opens the host name publisher.
 
-    Its modules and TSIG key are loaded now, with full privileges.
+    Its TSIG key is loaded now, with full privileges.
     """
     if not publishes_names(settings) and settings[DDNS_KEY_FILE] is None:
         return lambda parts, store: parts.open_names(None, store)
-    from .names import config, service  # noqa: F401 - ``service`` is only preloaded
+    from .names.config import names_config  # lazy, for less memory
 
-    names = config.names_config(settings)
+    names = names_config(settings)
     return lambda parts, store: parts.open_names(names, store)
 
 

@@ -10,8 +10,6 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-import socket
-import struct
 import subprocess
 import sys
 import time
@@ -24,8 +22,8 @@ from .. import install
 from ..console.errors import StartError
 from ..control_protocol import commands
 from ..control_protocol.protocol import SOCKET_NAME
-from ..ctl.connection import SYSTEM_DIRECTORY, CtlError
-from ..ctl.daemon_client import Daemon
+from ..ctl.connection import SYSTEM_DIRECTORY, CtlError, process_of
+from ..ctl.daemon_client import CommandFailed, Daemon
 from ..ctl.key_commands import SERVICE_GROUP
 from ..daemon.cli import default_store_path, store_name
 from ..daemon.process.service_user import SYSTEMD
@@ -44,7 +42,6 @@ _POLL_BACKOFF = 0.05  # of the time waited so far; each status costs a small rou
 # The suffixes of the files in /etc/ddhcp that the daemon must be able to read.
 _READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key", "notify")
 _PACKAGES = str(Path(__file__).resolve().parents[2])  # the directory that contains the package ddhcp
-_CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
 _DAEMON = "ddhcp.daemon.main"
 
 
@@ -97,7 +94,7 @@ class Instance:
     def current_store(self) -> Path:
         """Return the store that the daemon uses, or would use at its next start. The operator may have moved it."""
         with contextlib.suppress(OSError):  # the daemon is stopped, or a container may not inspect it
-            if store := store_of(process_of(self.daemon)):
+            if store := store_of(process_of(self.daemon.path)):
                 return store
         if SYSTEMD.is_dir() or is_in_use(self.store):  # the unit's --store overrides the file
             return self.store
@@ -111,9 +108,11 @@ class Instance:
         os.execv(sys.executable, _command_line(_DAEMON, "-F", str(self.config), "--stay-drained"))
 
     def status(self) -> replies.Status | None:
-        """Return the daemon's status, or None if it is not running."""
+        """Return the daemon's status, or None if it is not running. Raises :class:`CommandFailed`."""
         try:
             return self.daemon.ask(commands.STATUS)
+        except CommandFailed:
+            raise
         except CtlError:
             return None
 
@@ -161,15 +160,6 @@ class Instance:
             run("systemctl", "stop", self.unit)
         if self.status() is not None and not drain(self.daemon, store):
             raise StartError("the running ddhcp does not stop; end it, and try again")
-
-
-def process_of(daemon: Daemon) -> int:
-    """Return the process ID of a running daemon. Raises OSError."""
-    with socket.socket(socket.AF_UNIX) as connection:
-        connection.settimeout(STOP_TIMEOUT_S)
-        connection.connect(str(daemon.path))
-        credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-    return int(_CREDENTIALS.unpack(credentials)[0])
 
 
 def store_of(pid: int) -> Path | None:

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 from ..console.errors import StartError
 from ..control_protocol import commands
 from ..control_protocol.protocol import SOCKET_NAME
-from ..ctl.connection import SYSTEM_DIRECTORY, CtlError
-from ..ctl.daemon_client import Daemon
+from ..ctl.connection import SYSTEM_DIRECTORY, CtlError, process_of
+from ..ctl.daemon_client import CommandFailed, Daemon
 from ..daemon.shared_config import document
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, load, schema
@@ -26,7 +26,7 @@ from ..settings.render import to_toml_value
 from ..settings.toml_syntax import decode
 from ..store.location import default_stores, is_in_use, move_store, services_on, stored_pool
 from .host import Link
-from .instance import Instance, drain, process_of, store_of
+from .instance import Instance, drain, store_of
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -114,6 +114,8 @@ def _read_file(path: Path, earlier: Predecessor) -> None:
 def _status(daemon: Daemon) -> replies.Status | None:
     try:
         return daemon.ask(commands.STATUS)
+    except CommandFailed:  # the daemon runs
+        raise
     except CtlError:
         return None
 
@@ -125,7 +127,7 @@ def _interfaces(status: replies.Status) -> set[str]:
 def _read_daemon(daemon: Daemon, earlier: Predecessor) -> None:
     """Record a running daemon's process, lease store, peers and policy."""
     earlier.daemon = daemon
-    earlier.pid = process_of(daemon)
+    earlier.pid = process_of(daemon.path)
     earlier.store = store_of(earlier.pid)
     peers = daemon.ask(commands.PEERS)["peers"]
     earlier.peers = [peer.get("name") or str(peer["address"]) for peer in peers if peer.get("state", "up") == "up"]

@@ -73,17 +73,15 @@ class NamesConfig:
 
 
 def names_config(settings: Settings) -> NamesConfig:
-    """Read the TSIG key and import the outputs, before the daemon drops its privileges. Raises :class:`StartError`."""
+    """Read the TSIG key before the daemon drops its privileges. Raises :class:`StartError`."""
     file = settings[names.FILE]
     path = settings[names.DDNS_KEY_FILE]
     config = NamesConfig(
         file=Path(file) if file is not None else None,
         listen=tuple(dict.fromkeys(map(names.parse_listen, settings[names.LISTEN]))),
     ).with_policy(settings)
-    if config.listen:
-        from .answers import service  # noqa: F401
     if config.ddns is not None:
-        config.dns_updates()  # only to import dnspython now, or to fail if it is missing
+        config.dns_updates()  # only to fail if dnspython is missing
     try:
         key = with_error_source(settings, names.DDNS_KEY_FILE, lambda: _read_key(path)) if path is not None else None
     except StartError as error:

@@ -5,39 +5,38 @@ from __future__ import annotations
 import contextlib
 import importlib
 import os
-import pkgutil
+import sys
 from importlib.util import find_spec
 
+from ...console.errors import StartError
+from .late_modules import late_modules
 from .privileges import Identity
 
-_PACKAGES = ("core", "dhcp6", "settings", "daemon.api", "daemon.health", "daemon.links")
-_MODULES = (
+# What the daemon's functions import from outside ddhcp, as tests/test_imports.py checks. Sockets load the codec idna.
+LIBRARIES = (
+    "cryptography.fernet",
     "difflib",
+    "encodings.idna",
+    "importlib.util",
+    "shlex",
+    "shutil",
+    "subprocess",
     "tomllib",
     "unicodedata",
-    "ddhcp.daemon.config_check",
-    "ddhcp.daemon.names.config",
-    "ddhcp.daemon.names.service",
-    "ddhcp.daemon.alerts.service",
 )
-_DYNAMIC_DNS = "ddhcp.daemon.names.ddns.updates"
+_CHOSEN_AT_START = ("ddhcp.daemon.http", "ddhcp.daemon.registry")  # large, and only a restart turns them on
 
 
 def preload_if_unreadable(identity: Identity) -> None:
-    """Call before dropping privileges. Loads nothing unless ddhcp, Python or dnspython is in a private directory."""
-    files = [__file__, pkgutil.__file__]
-    if (dnspython := find_spec("dns")) is not None and dnspython.origin is not None:
-        files.append(dnspython.origin)
+    """Call before dropping privileges. Loads nothing unless ddhcp, Python or a library is in a private directory."""
+    unused = tuple(package for package in _CHOSEN_AT_START if package not in sys.modules)
+    specs = map(find_spec, ("dns", "uvicorn"))
+    files = [__file__, contextlib.__file__, *(spec.origin for spec in specs if spec and spec.origin)]
     if os.geteuid() != 0 or _can_read(identity, *files):
         return
-    for name in _PACKAGES:
-        package = importlib.import_module(f"ddhcp.{name}")
-        for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-            importlib.import_module(module.name)
-    for name in _MODULES:
-        importlib.import_module(name)
-    with contextlib.suppress(ModuleNotFoundError):  # dnspython is optional
-        importlib.import_module(_DYNAMIC_DNS)
+    for name in (*LIBRARIES, *(name for name, _ in late_modules() if not name.startswith(unused))):
+        with contextlib.suppress(ImportError, StartError):  # a missing library is reported when a setting needs it
+            importlib.import_module(name)
 
 
 def _can_read(identity: Identity, *paths: str) -> bool:
