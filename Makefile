@@ -67,12 +67,20 @@ $(VENV)/runtime.stamp: requirements/runtime.lock pyproject.toml
 	@tools/as-owner touch $@
 
 # uv takes a fraction of pip's time, but does not read pip's configuration, which may name the only reachable index.
-$(VENV)/dev.stamp: requirements/dev.lock $(VENV)/runtime.stamp
+install_lock = tools/as-owner $(BIN)/uv pip install --quiet --python $(VENV) --require-hashes --compile-bytecode -r $1 || \
+	tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $1
+
+# The quick tests need no browser library, and Playwright has no wheel for Alpine.
+$(VENV)/test.stamp: requirements/dev.lock $(VENV)/runtime.stamp
 	@echo "Installing the development tools into $(VENV)"
 	@sed -n '/^uv==/,/[^\\]$$/p' $< | tools/as-owner tee $(VENV)/uv.lock >/dev/null
+	@sed -E '/^(axe-playwright-python|greenlet|playwright)==/,/[^\\]$$/d' $< | tools/as-owner tee $(VENV)/test.lock >/dev/null
 	@tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $(VENV)/uv.lock
-	@tools/as-owner $(BIN)/uv pip install --quiet --python $(VENV) --require-hashes --compile-bytecode -r $< || \
-		tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $<
+	@$(call install_lock,$(VENV)/test.lock)
+	@tools/as-owner touch $@
+
+$(VENV)/dev.stamp: requirements/dev.lock $(VENV)/test.stamp
+	@$(call install_lock,$<)
 	@tools/as-owner touch $@
 
 # The wheel's dependencies, so that the tests need no network.
@@ -93,25 +101,26 @@ build/roots.stamp: tools/debian-root
 
 # Wrapper scripts for the Python versions that the packages are compiled for.
 build/pythons-own.stamp build/pythons-all.stamp: build/pythons-%.stamp: packaging/pythons tools/debian-root $(VENV)/dev.stamp
-	@packaging/pythons $(CURDIR)/$(BIN)/python build/pythons $*
+	@packaging/pythons "$(CURDIR)/$(BIN)/python" build/pythons $*
 	@touch $@
 
 # conda-forge's Python is the newest, and lacks some wrappers of system calls. Without micromamba, Debian 13's is used.
 build/newest-python: | build/pythons-all.stamp
 	@if command -v micromamba >/dev/null; then \
-		micromamba create --quiet --yes --root-prefix $(CURDIR)/build/conda --name newest -c conda-forge 'python>=3.14' && \
+		micromamba create --quiet --yes --root-prefix "$(CURDIR)/build/conda" --name newest -c conda-forge 'python>=3.14' && \
 		ln -sf conda/envs/newest/bin/python3 $@; \
 	else ln -sf pythons/python3.13 $@; fi
 
-build/newest.stamp: requirements/dev.lock $(VENV)/dev.stamp | build/newest-python
-	@$(BIN)/uv venv --quiet --clear --python build/newest-python build/newest
-	@$(BIN)/uv pip install --quiet --python build/newest --constraint $< --editable '.[dns,etcd,http]' pytest hypothesis
+build/newest.stamp: $(VENV)/test.stamp | build/newest-python
+	@$(BIN)/uv venv --quiet --clear --seed --python build/newest-python build/newest
+	@$(BIN)/uv pip install --quiet --python build/newest --require-hashes -r $(VENV)/test.lock
+	@$(BIN)/uv pip install --quiet --python build/newest --no-deps --no-build-isolation --editable .
 	@touch $@
 
 build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons-$(COMPILE_FOR).stamp $(SOURCES) | pages
 	@tools/need cc=gcc
 	@rm -f dist/*.whl
-	@PATH=$(CURDIR)/$(BIN):$$PATH packaging/wheels build/pythons dist
+	@PATH="$(CURDIR)/$(BIN):$$PATH" packaging/wheels build/pythons dist
 	@touch $@
 
 # Debian 12's podman-compose ignores network_mode.
@@ -131,7 +140,7 @@ build/automation.stamp: requirements/automation.lock tools/debian-root $(VENV)/d
 		--target build/automation -r $<
 	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea-shell kea-ctrl-agent
 	@command -v micromamba >/dev/null || { echo "kube-apiserver comes from conda-forge; install micromamba" >&2; exit 1; }
-	@micromamba create --quiet --yes --no-deps --root-prefix $(CURDIR)/build/conda --name kubernetes -c conda-forge \
+	@micromamba create --quiet --yes --no-deps --root-prefix "$(CURDIR)/build/conda" --name kubernetes -c conda-forge \
 		kubernetes-server=1.34
 	@touch $@
 
@@ -152,7 +161,7 @@ demo: venv ## watch a client keep its address while it roams through a mesh of t
 	@tools/as-owner tools/unpack demo || echo "Going on with the programs that this machine has."
 	@./network-test demo
 
-test: venv-dev ## run the quick tests, with real DHCP clients in network namespaces
+test: $(VENV)/test.stamp ## run the quick tests, with real DHCP clients in network namespaces
 	@tools/as-owner tools/unpack test || echo "Going on with the programs that this machine has."
 	@PYTHONPATH=tests tools/as-owner --stay-root $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
@@ -179,7 +188,7 @@ test-emulated: venv-dev ## run the tests that need batman-adv, VLANs, bonds, Wir
 test-models: compiled ## run the tests of the core and the simulator with the compiled package, and SPIN
 	@tools/unpack test slow
 	@status=0; \
-	PYTHONPATH=$(CURDIR)/build/compiled $(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "slow and not interpreted" \
+	PYTHONPATH="$(CURDIR)/build/compiled" $(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "slow and not interpreted" \
 		$(MODEL_TESTS) $(PYTEST_ARGS) || status=1; \
 	$(PYTEST) -n $(JOBS) -m "slow and interpreted" $(MODEL_TESTS) $(COMPILED_TESTS) $(PYTEST_ARGS) || status=1; \
 	$(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "not interpreted and not slow" tests/core $(PYTEST_ARGS) || status=1; \
@@ -198,9 +207,10 @@ test-flood: venv-dev
 	@tools/unpack test
 	@$(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
 
-test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newest Python (as root)
+test-newest: build/newest.stamp ## run the quick tests, and those of TLS and set-up, with the newest Python (as root)
 	@tools/unpack test
-	@build/newest/bin/python -m pytest $(PYTEST_ARGS) \
+	@PYTHONPATH=tests build/newest/bin/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
+	@build/newest/bin/python -m pytest -m slow $(PYTEST_ARGS) \
 		tests/netns/test_setup.py::test_several_interfaces_later_switches_and_a_purge \
 		tests/packaging/test_install.py tests/setup/test_setup_parts.py tests/daemon/registry/test_etcd_tls.py \
 		tests/daemon/http/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
@@ -233,8 +243,8 @@ evaluation: compiled ## measure simulated swarms, write docs/development/evaluat
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/evaluation.lock
 	@mkdir -p build
 	@rm -f build/evaluation.jsonl build/mixed.jsonl
-	@PYTHONPATH=$(CURDIR)/build/compiled $(BIN)/ddhcp-sim --classic 0.5 --seeds 40 --nodes 4 --clients 12 --json build/mixed.jsonl
-	@PYTHONPATH=$(CURDIR)/build/compiled $(BIN)/python -m ddhcp.sim.evaluate --mixed build/mixed.jsonl $(EVALUATION_ARGS)
+	@PYTHONPATH="$(CURDIR)/build/compiled" $(BIN)/ddhcp-sim --classic 0.5 --seeds 40 --nodes 4 --clients 12 --json build/mixed.jsonl
+	@PYTHONPATH="$(CURDIR)/build/compiled" $(BIN)/python -m ddhcp.sim.evaluate --mixed build/mixed.jsonl $(EVALUATION_ARGS)
 
 sim: venv-dev ## simulate small swarms for a while (SIM_ARGS="--seeds 1000 --jobs 4" for more)
 	@$(BIN)/ddhcp-sim $(SIM_ARGS)
@@ -272,7 +282,7 @@ build/mutmut.stamp: requirements/mutation.lock $(VENV)/dev.stamp
 
 MUTATION_ARGS ?=
 mutation: build/mutmut.stamp ## plant small bugs, and list those that no test finds (MUTATION_ARGS="outbox store")
-	@PYTHONPATH=$(CURDIR)/build/mutmut $(BIN)/python tools/mutate.py --jobs $(JOBS) $(MUTATION_ARGS)
+	@PYTHONPATH="$(CURDIR)/build/mutmut" $(BIN)/python tools/mutate.py --jobs $(JOBS) $(MUTATION_ARGS)
 
 PACKETS ?= 1000000
 flood: venv-dev ## send a daemon a million malformed packets (PACKETS=20000 for fewer; as root)
@@ -280,8 +290,8 @@ flood: venv-dev ## send a daemon a million malformed packets (PACKETS=20000 for 
 
 soak: venv-dev ## run a mesh and a pair under faults for an hour each (SOAK_ARGS="--minutes 5" for a short one)
 	@tools/unpack test
-	@PYTHONPATH=$(CURDIR)/tests $(BIN)/python -m support.soak $(SOAK_ARGS)
-	@PYTHONPATH=$(CURDIR)/tests $(BIN)/python -m support.soak --pair $(SOAK_ARGS)
+	@PYTHONPATH="$(CURDIR)/tests" $(BIN)/python -m support.soak $(SOAK_ARGS)
+	@PYTHONPATH="$(CURDIR)/tests" $(BIN)/python -m support.soak --pair $(SOAK_ARGS)
 
 $(VENV)/docs.stamp: requirements/docs.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/docs.lock

@@ -65,7 +65,7 @@ def measure(machine: Machine, side: int, seconds: float) -> dict[str, dict[str, 
         for router in routers:
             router.wait_for_routes(len(routers) - 1)
     for router in meshes["classic"][1]:
-        router.spawn(f"{sys.executable} -IS {router.write('announce.py', ANNOUNCE)}")
+        router.spawn(f"'{sys.executable}' -IS {router.write('announce.py', ANNOUNCE)}")
     for router in meshes["ddhcp"][1]:
         router.start(*FLAGS.split())
         router.ask("status")

@@ -138,7 +138,7 @@ def test_a_gateway_attracts_dhcp_only_while_its_daemon_serves(machine):
         gateway.run(f"ip address add 10.0.0.{number}/24 dev bat0")
         gateway.start(*flags, *["-L"] * (gateway is a))
     wait_for_each_other([a, c])
-    a.spawn(f"{script} {a.socket} bat0 100mbit/100mbit")
+    a.spawn(f"'{script}' {a.socket} bat0 100mbit/100mbit")
     machine.eventually(lambda: "*" in b.run("batctl gateways -H -n"), "the selection of a")
     c.run("batctl gw_mode server 1mbit/1mbit")
     first = Client(machine, "first", b).lease()

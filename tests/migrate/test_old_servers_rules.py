@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -45,7 +46,8 @@ def host_files(*names: str) -> dict[str, str | bytes]:
 def test_included_files(
     tmp_path: Path, files: dict[str, str | bytes], names: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("os.path.exists", lambda path: Path(path).is_relative_to(tmp_path) and Path(path).exists())
+    exists = os.path.exists
+    monkeypatch.setattr("os.path.exists", lambda path: Path(path).is_relative_to(tmp_path) and exists(path))
     result = Imported(tmp_path, files | host_files("a.conf", "b.bak", "c.dpkg-old", "d.conf~", "#e#"), LAN, GUEST)
     assert sorted(each["hostname"] for each in result.document.get("reservation", ())) == names.split()
     assert ["another file instead" in note for note in result.notes] == [True] * (files.get("dnsmasq.conf") == "bad")

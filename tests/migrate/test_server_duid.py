@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -34,7 +35,8 @@ def kea(**settings: object) -> str:
     ],
 )
 def test_the_duid_is_kept_or_reported(tmp_path: Path, text: str, duid: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("os.path.isfile", lambda path: Path(path).is_relative_to(tmp_path) and Path(path).is_file())
+    isfile = os.path.isfile
+    monkeypatch.setattr("os.path.isfile", lambda path: Path(path).is_relative_to(tmp_path) and isfile(path))
     stored = {"state/leases": LEASES, "kea/kea-dhcp6-serverid": "00:04:00:ff"}
     result = Imported6(tmp_path, {"old.conf": text.replace("DIR", str(tmp_path)), **stored}, LAN6)
     client = result.client()

@@ -315,7 +315,7 @@ def test_the_api_server_accepts_the_manifest(isolated, tmp_path):
     etcd = f"etcd --data-dir {tmp_path}/etcd --listen-peer-urls {peer_url}"
     etcd += f" --listen-client-urls {client_url} --advertise-client-urls {client_url}"
     server = (
-        f"{KUBERNETES}/kube-apiserver --etcd-servers {client_url} --cert-dir {tmp_path} --bind-address 127.0.0.1 "
+        f"--etcd-servers {client_url} --cert-dir {tmp_path} --bind-address 127.0.0.1 "
         f"--secure-port {KUBERNETES_PORT} --advertise-address 127.0.0.1 --endpoint-reconciler-type none "
         f"--token-auth-file {tmp_path}/tokens --service-account-issuer test --service-cluster-ip-range 10.96.0.0/24 "
         f"--service-account-key-file {tmp_path}/key --service-account-signing-key-file {tmp_path}/key"
@@ -332,7 +332,7 @@ def test_the_api_server_accepts_the_manifest(isolated, tmp_path):
         scope = f"/namespaces/{name}" if (name := resource["metadata"].get("namespace")) else ""
         return ask(f"{group}{scope}/{resource['kind'].lower()}s?fieldValidation=Strict", resource)
 
-    with running(etcd.split(), tmp_path), running(server.split(), tmp_path):
+    with running(etcd.split(), tmp_path), running([KUBERNETES / "kube-apiserver", *server.split()], tmp_path):
         wait_until(lambda: ask("/readyz")[0] == 200, TIMEOUT_S, "the API server", 0.5)
         for resource in MANIFEST:
             status, text = create(resource)

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from ipaddress import IPv4Address
 from pathlib import Path
+from shlex import quote
 from typing import Any
 
 import pytest
@@ -25,8 +26,9 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[2]
 IMAGE = ROOT / "build" / "image"
-PODMAN = ROOT / "tools" / "podman"
-COMPOSE = f"{PODMAN} compose --file {ROOT}/packaging/container/compose.yaml --project-name test"
+PODMAN = quote(str(ROOT / "tools" / "podman"))
+FILES = quote(str(ROOT / "packaging" / "container"))
+COMPOSE = f"{PODMAN} compose --file {FILES}/compose.yaml --project-name test"
 CONTAINER = "test_ddhcp_1"
 ADDRESSES = ("192.168.1.2", "192.168.1.3")
 CONFIGURATION = """\
@@ -114,13 +116,13 @@ def from_the_manual(host: Host, words: str) -> str:
     """Run the manual's command that has these words, with Podman and the finished image. Returns its output."""
     page = (ROOT / "docs" / "how-to" / "containers.md").read_text()
     (command,) = re.findall(rf"^(?!.*`)(?=.*docker ).*{words}.*$", page, re.MULTILINE)  # not within a sentence
-    command = command.replace("docker", str(PODMAN)).replace(" --build", "").replace("/root/", "/run/")
+    command = command.replace(" --build", "").replace("/root/", "/run/").replace("docker", PODMAN)
     return host.run(f"cd /run/compose; {command} 2>&1").stdout
 
 
 def bring_up(host: Host, variables: str, interface: str = "eth0") -> None:
     host.write("/run/compose/.env", f"DDHCP_INTERFACE={interface}\n{variables}\n")
-    host.run(f"cp {ROOT}/packaging/container/compose.lan.yaml /run/compose")
+    host.run(f"cp {FILES}/compose.lan.yaml /run/compose")
     from_the_manual(host, "lan.yaml up")
 
 

@@ -50,7 +50,7 @@ def type_in(clone: Path, script: str, **variables: str) -> subprocess.CompletedP
 
 def with_make(clone: Path, make: str, command: str) -> subprocess.CompletedProcess[str]:
     (clone / "src").symlink_to(ROOT / "src")
-    add_program(clone, "python3", f'exec {sys.executable} -S "$@"')
+    add_program(clone, "python3", f'exec "{sys.executable}" -S "$@"')
     add_program(clone, "make", make)
     return type_in(clone, command)
 

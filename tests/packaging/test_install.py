@@ -20,7 +20,9 @@ SOURCES = Path(__file__).resolve().parents[2] / "packaging" / "systemd"
 @pytest.fixture
 def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     service = {name: tmp_path / path.relative_to("/") for name, path in install._SERVICE.items()}
-    tools = {name: f'{shutil.which(name)} --root {tmp_path} "$@"' for name in ("systemd-sysusers", "systemd-tmpfiles")}
+    tools = {
+        name: f'"{shutil.which(name)}" --root {tmp_path} "$@"' for name in ("systemd-sysusers", "systemd-tmpfiles")
+    }
     tools["systemctl"] = f'[ "$1" != cat ] || [ -e {service["ddhcp@.service"]} ]'
     for name, script in tools.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")

@@ -15,15 +15,15 @@ pytestmark = pytest.mark.slow
 
 PAGES = Path(__file__).resolve().parents[2] / "build" / "pages"
 DIRECTORY = PAGES / "completions"
-ZSH_MODULES = PAGES.parent / "programs/root/usr/lib/*/zsh/*(N)"  # of a zsh that is unpacked, not installed
+ZSH_MODULES = f"'{PAGES.parent}'/programs/root/usr/lib/*/zsh/*(N)"  # of a zsh that is unpacked, not installed
 TIMEOUT_S = 30
 READY = "it-is-ready"
 SHELLS = {
-    "bash": (["bash", "--norc", "-i"], "for f in {0}/bash/*; do . $f; done"),
+    "bash": (["bash", "--norc", "-i"], 'for f in "{0}"/bash/*; do . "$f"; done'),
     "zsh": (
         ["zsh", "-f", "-i"],
         f"module_path+=({ZSH_MODULES}); zmodload zsh/zle; "
-        "fpath=({0}/zsh $fpath); autoload -Uz compinit; compinit -u -D",
+        "fpath=('{0}'/zsh $fpath); autoload -Uz compinit; compinit -u -D",
     ),
 }
 PROGRAMS = ("ddhcp", "ddhcpctl", "ddhcp-plan", "ddhcp-sim", "network-test")
@@ -92,7 +92,7 @@ def test_tab_completion(shell: str, files: Path) -> None:
 
 def test_fish_completion(files: Path) -> None:
     for typed, completed in TYPED:
-        load = f"for f in {DIRECTORY}/fish/*; source $f; end"
+        load = f"for f in '{DIRECTORY}'/fish/*; source $f; end"
         command = ["fish", "--no-config", "-c", f"{load}; complete -C '{typed}'"]
         offered = subprocess.run(
             command, cwd=files, capture_output=True, text=True, check=True, stdin=subprocess.DEVNULL

@@ -106,7 +106,9 @@ def router(tmp_path_factory: pytest.TempPathFactory) -> Path:
         shutil.rmtree(path) if path.is_dir() else path.unlink()
     python = root / "python3"  # -S hides the installed libraries, and -I would ignore PYTHONPATH
     lean = f"import sys; sys.path.insert(0, '{root}'); sys.modules.update(dict.fromkeys({absent_modules()}))"
-    python.write_text(f'#!/bin/sh\nflag=$1 code=$3; shift 3; exec {sys.executable} $flag -S -c "{lean}; $code" "$@"\n')
+    python.write_text(
+        f'#!/bin/sh\nflag=$1 code=$3; shift 3; exec "{sys.executable}" $flag -S -c "{lean}; $code" "$@"\n'
+    )
     python.chmod(0o755)
     (root / "bin").mkdir()
     for program in ("ddhcp", "ddhcpctl"):

@@ -37,7 +37,7 @@ echo systemd-network:x:0:0::/:/bin/false > etc/passwd; tr -d - < /proc/sys/kerne
 printf '%s\\n' '[Match]' Name=LINK '[Network]' DHCP=ipv6 '[DHCPv6]' WithoutRA=solicit > etc/systemd/network/up.network
 printf '%s\\n' '[Match]' Name=down0 '[Network]' DHCPPrefixDelegation=yes IPv6AcceptRA=no > etc/systemd/network/d.network
 mount --bind etc /etc
-SYSTEMD_LOG_TARGET=console exec PROGRAM
+SYSTEMD_LOG_TARGET=console exec 'PROGRAM'
 """
 _AS_HOST = (
     (" -N -P ", " -N "), (" 'ia_pd 2 down0/1/64'", ""), ("DHCP=ipv6", "DHCP=ipv6 IPv6AcceptRA=no"),

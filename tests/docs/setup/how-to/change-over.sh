@@ -21,7 +21,7 @@ pid-file=/run/ddhcp/dnsmasq/pid
 END
 echo "$(($(date +%s) + 3600)) 02:00:5e:10:00:02 192.168.1.77 laptop *" >/var/lib/misc/dnsmasq.leases
 if [ -d /run/systemd/system ]; then
-    printf '[Service]\nExecStart=%s --keep-in-foreground --user=root\n[Install]\nWantedBy=multi-user.target\n' \
+    printf '[Service]\nExecStart="%s" --keep-in-foreground --user=root\n[Install]\nWantedBy=multi-user.target\n' \
         "$(command -v dnsmasq)" >/etc/systemd/system/dnsmasq.service
     systemctl enable --now dnsmasq
 else

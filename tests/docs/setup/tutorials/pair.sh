@@ -2,7 +2,7 @@
 cat >"$WORK/bin/udhcpc" <<END
 #!/bin/bash
 set -o pipefail
-$(command -v udhcpc) "\$@" 2>&1 | tee -a $WORK/clients
+"$(command -v udhcpc)" "\$@" 2>&1 | tee -a $WORK/clients
 END
 chmod +x "$WORK/bin/udhcpc"
 hash -r
