@@ -446,7 +446,7 @@ def test_a_bad_value_anywhere_gives_a_valid_configuration_or_a_message(tmp_path:
         ("set service dhcp-server shared-network-name LAN authoritative\ncommit\n", "VyOS"),
         ('service {\n group a {\n }\n}\n/* === vyatta-config-version: "ubnt-util@1" === */\n', "of EdgeOS"),
         ("dhcp:\n  dhcpv4:\n    gateway_ip: 10.0.0.1\n", "AdGuard Home"),
-        ('{"version":1,"leases":[{"expires":"","ip":"10.0.0.9"}]}', "AdGuard Home"),
+        ('{"version":1,"leases":[{"expires":"","ip":"10.0.0.9"}]}', "copy the hosts into a CSV file"),
         (f"config user local\n set passwd {SECRET}\nend\n", "unknown format"),
     ],
 )

@@ -69,7 +69,10 @@ _XML_ROOT = re.compile(r"^<(pfsense|opnsense|DHCPServer)[\s>]", _LINES)
 _ROUTEROS_MENU = re.compile(r"^(\[.{1,80}>)?[ \t]*/ ?ip[ /](dhcp-server|pool|address)\b(?!.*\bprint\b)", _LINES)
 _ROUTEROS_TITLE = re.compile(r"^#.{0,60} by RouterOS \d", _LINES)  # also of printed tables
 _ROUTEROS_LEASE = re.compile(r"^ {0,4}\d+ [ A-Z]*+(;;;.*\n *|comment=.* )?address=\S+ +mac-address=", _LINES)
-_BY_HAND = "write the subnets by hand, and load the hosts with ddhcpctl reserve --import"
+_BY_HAND = (
+    "write the subnets by hand, copy the hosts into a CSV file with the columns mac, address and name, and load that: "
+    "ddhcpctl reserve --import hosts.csv"
+)
 # Files that the import cannot read, each with what it is and the way forward. The first match wins.
 _UNREADABLE = {
     r"^-+ BEGIN config\.xml -+": "an encrypted backup of pfSense or OPNsense; download one without encryption",

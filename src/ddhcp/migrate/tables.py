@@ -52,9 +52,9 @@ def identifier_table(host: Host) -> Table:
 
 
 def label_table(host: Host) -> Table:
-    """Return a reservation's label as one line of limited length."""
+    """Return a reservation's label as one line of limited length, unless it only repeats the host name."""
     label = printable(" ".join(host.label.split()))[:MAX_LENGTH].strip()
-    return {"name": label} if label else {}
+    return {"name": label} if label and label != host.hostname else {}
 
 
 def host_settings(host: Host, classes: Mapping[str, str], model: ImportModel) -> Table:

@@ -63,9 +63,9 @@ class OpnsenseDnsmasq:
         self._confine_hosts()
         return model
 
-    def _emit(self, record: Record, key: str, *fields: str) -> None:
+    def _emit(self, record: Record, key: str, *fields: str, label: str = "") -> None:
         """Pass the line ``key=field,field,...`` to dnsmasq's reader, without the empty fields."""
-        self._dnsmasq.read_line(record.location, f"{key}={','.join(filter(None, fields))}")
+        self._dnsmasq.read_line(record.location, f"{key}={','.join(filter(None, fields))}", label)
 
     def _interface_of(self, record: Record) -> str:
         start = record.text("start_addr")
@@ -118,7 +118,8 @@ class OpnsenseDnsmasq:
         with self._context.reporting(record, f"host {record.text('host')}", Severity.SERVICE):
             addresses = [f"[{each}]" if ":" in each else str(IPv4Address(each)) for each in record.items("ip")]
             rest = record.text("host"), _lease_time(record), "ignore" if record.is_on("ignore") else ""
-            self._emit(record, "dhcp-host", *identifiers, *self._assigned_tags(record), *addresses, *rest)
+            label = record.text("descr") or record.text("comments")
+            self._emit(record, "dhcp-host", *identifiers, *self._assigned_tags(record), *addresses, *rest, label=label)
             self._context.note_unread(record, _NO_EFFECT)
 
     def _option(self, record: Record) -> None:

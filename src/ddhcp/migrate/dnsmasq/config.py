@@ -64,7 +64,7 @@ from .ranges6 import parse_range
 from .subnets import DEFAULT_DOMAIN, DEFAULT_LEASE_S, Range, Service, SubnetBuilder
 from .subnets6 import Service6, SubnetBuilder6, host6
 from .switch_off import SwitchOff
-from .syntax import duration_s, fields_of, octets, starts_with_tag
+from .syntax import comment_of, duration_s, fields_of, octets, starts_with_tag
 from .tags import Tagged, tag_of
 
 LEASE_FILE = "/var/lib/misc/dnsmasq.leases"
@@ -103,14 +103,16 @@ class Dnsmasq:
             if line.partition("#")[0].strip():
                 self.read_line(Location(name, number), prefix + line.removeprefix(prefix))
 
-    def read_line(self, location: Location, line: str) -> None:
-        """Read one dnsmasq setting, or report it as not imported."""
+    def read_line(self, location: Location, line: str, label: str = "") -> None:
+        """Read one dnsmasq setting, or report it as not imported. ``label``: what a front end calls a ``dhcp-host``."""
         key = ""
         self._first_file = self._first_file or location.file
         try:
             key, values = fields_of(line)
             self._note_role(key)
-            if key in _HANDLERS:
+            if key == "dhcp-host":
+                self._host(location, values, label or comment_of(line))
+            elif key in _HANDLERS:
                 _HANDLERS[key](self, location, values or [""])
             elif key in _SWITCHES:
                 self._service.switches[_SWITCHES[key]] = True
@@ -264,12 +266,12 @@ class Dnsmasq:
         for address in addresses:
             self.names.learn(address, [value for value in values if value not in addresses])
 
-    def _host(self, location: Location, values: list[str]) -> None:
+    def _host(self, location: Location, values: list[str], label: str) -> None:
         """Read a line such as ``dhcp-host=02:00:00:00:00:01,set:printers,10.0.0.5,[::5],printer,12h``.
 
         The fields may come in any order, and are told apart by their form.
         """
-        host = Host(location, scopes=[[]])  # one list of rules, for the settings on this line
+        host = Host(location, scopes=[[]], label=label)  # one list of rules, for the settings on this line
         mac_patterns = list[Condition]()
         not_ethernet = list[str]()
         host.declaration = ",".join(values)
@@ -592,7 +594,7 @@ _HANDLERS: dict[str, Callable[[Dnsmasq, Location, list[str]], None]] = {
     "dhcp-range": Dnsmasq._range, "domain": Dnsmasq._domain, "domain-suffix": Dnsmasq._domain,
     "interface": Dnsmasq._interface, "listen-address": Dnsmasq._listen, "port": Dnsmasq._port,
     "addn-hosts": Dnsmasq._add_hosts_file, "hostsdir": Dnsmasq._add_hosts_file, "no-hosts": Dnsmasq._no_hosts,
-    "host-record": Dnsmasq._host_record, "dhcp-host": Dnsmasq._host, "dhcp-mac": Dnsmasq._mac,
+    "host-record": Dnsmasq._host_record, "dhcp-mac": Dnsmasq._mac,
     "dhcp-vendorclass": Dnsmasq._vendor_class, "dhcp-userclass": Dnsmasq._user_class,
     "dhcp-circuitid": partial(Dnsmasq._agent, field=CIRCUIT_ID),
     "dhcp-remoteid": partial(Dnsmasq._agent, field=REMOTE_ID), "dhcp-subscrid": Dnsmasq._subscriber,

@@ -221,7 +221,7 @@ class Odhcpd:
 
     def _hosts(self, section: Section) -> list[Host6]:
         """Convert a ``config host``. Return nothing if it has neither a MAC address nor a DUID. Raises ValueError."""
-        host = Host6(section.location, hostname=section.get("name"), scopes=[[]])
+        host = Host6(section.location, hostname=section.get("name"), scopes=[[]], label=section.label())
         host.macs = list(filter(None, map(hardware, section.words("mac"))))
         host.duids = [server_duid.checked(parse_hex(each.partition("%")[0])) for each in section.words("duid")]
         if section.get("leasetime"):

@@ -128,12 +128,12 @@ class OpenWrt:
             if key not in section.read and key not in _NO_EFFECT and not key.startswith(_NO_EFFECT_PREFIXES):
                 note(location, f"option {key}", NO_EQUIVALENT)
 
-    def _emit(self, section: Section, key: str, *values: str, option: str = "") -> None:
+    def _emit(self, section: Section, key: str, *values: str, option: str = "", label: str = "") -> None:
         """Pass the line ``key=value,...`` to dnsmasq's reader.
 
         A report then points to the line of the UCI ``option``.
         """
-        self.dnsmasq.read_line(section.locations.get(option, section.location), f"{key}={','.join(values)}")
+        self.dnsmasq.read_line(section.locations.get(option, section.location), f"{key}={','.join(values)}", label)
 
     def _server(self, section: Section) -> None:
         """Translate ``config dnsmasq``, which has the server-wide settings."""
@@ -256,7 +256,7 @@ class OpenWrt:
         fields = [f"tag:{tag}" for tag in section.words("match_tag")] + [f"set:{tag}" for tag in added]
         fields += [*section.words("mac"), *map(section.get, ("ip", "name", "leasetime"))]
         if section.get("mac") or section.get("name") or section.get("ip"):  # else a DHCPv6 host
-            self._emit(section, "dhcp-host", *fields)
+            self._emit(section, "dhcp-host", *fields, label=section.label())
 
     def _domain(self, section: Section) -> None:
         self.dnsmasq.names.learn(section.get("ip"), section.words("name"))

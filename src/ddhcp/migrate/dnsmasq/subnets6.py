@@ -351,7 +351,7 @@ def host6(host: Host, addresses: list[IPv6Address], subnets: list[Subnet6]) -> H
     rules = [replace(x, key=VALID) if x.key == LEASE_TIME else x for x in host.scopes[0] if x.key in (LEASE_TIME, DENY)]
     return Host6(
         host.location, list(host.macs), duids=list(host.client_ids), called=list(host.called), hostname=host.hostname,
-        scopes=[rules], tags=set(host.tags), declaration=host.declaration, addresses=complete,
+        scopes=[rules], tags=set(host.tags), declaration=host.declaration, label=host.label, addresses=complete,
     )  # fmt: skip
 
 

@@ -43,6 +43,11 @@ def fields_of(line: str) -> tuple[str, list[str]]:
     return key.strip().removeprefix("--"), list(map(_unquoted, _FIELD.findall(f"{value},"))) if equals else []
 
 
+def comment_of(line: str) -> str:
+    """Return the text of the comment at the end of a dnsmasq line."""
+    return _BEFORE_COMMENT.sub("", f" {line}", count=1).strip("# \t\r")
+
+
 def _unquoted(field: str) -> str:
     def content(found: re.Match[str]) -> str:
         return re.sub(r"\\(.)", lambda escape: _ESCAPES.get(escape[1], escape[0]), found[0][1:-1])

@@ -9,6 +9,7 @@ The import reports the options that it has not read. A section looks like this:
 
 from __future__ import annotations
 
+import re
 import shlex
 from dataclasses import dataclass, field
 
@@ -34,6 +35,10 @@ class Section:
         """Return a UCI option, or the values of a list separated by spaces."""
         self.read.add(name)
         return " ".join(self.options.get(name, ())) or default
+
+    def label(self) -> str:
+        """Return what the operator calls this section. UCI itself names an anonymous one, as in cfg05fe63."""
+        return self.get("comment") or ("" if re.fullmatch(r"cfg[0-9a-f]{6}", self.name) else self.name)
 
     def words(self, name: str) -> list[str]:
         """Return the values of a UCI list or of a space-separated option."""

@@ -143,9 +143,9 @@ def _merged(family4: _Family, host4: Host, family6: _Family, host6: Host) -> Tab
         table[key] = values if len(values) > 1 or key == "classes" else values[0]
     if "subnets" in table:
         table["subnets"] = family4.subnets_of(host4) + family6.subnets_of(host6)
-    # Order the keys for the reader: identifiers and addresses first.
-    leading_keys = [key for key in ("mac", "client-id", *_SHARED_IDENTIFIER_KEYS, "address", "prefix") if key in table]
-    return {key: table[key] for key in (*leading_keys, *table)}
+    # Order the keys for the reader: label, identifiers and addresses first.
+    leading_keys = ("name", "mac", "client-id", *_SHARED_IDENTIFIER_KEYS, "address", "prefix")
+    return {key: table[key] for key in (*leading_keys, *table) if key in table}
 
 
 def _listed(value: object) -> list[object]:

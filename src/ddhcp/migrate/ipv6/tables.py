@@ -18,7 +18,7 @@ from ..conditions import ALWAYS, KNOWN, NEVER, Condition
 from ..model import ADDRESS_BITS, Host, Host6, ImportModel, Subnet6
 from ..report import Severity
 from ..rules import DNS_DOMAIN, TIMES
-from ..tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table
+from ..tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table, label_table
 from ..toml_values import Table
 from .inheritance import Levels6
 from .toml_values import profile_table
@@ -110,7 +110,7 @@ class Builder6:
         acts_elsewhere = settings or self._classes.tables or self._classes.tests_known or not host.addresses
         if acts_elsewhere and len(subnets) < len(self._subnets):
             table["subnets"] = _networks(subnets)
-        return table | settings
+        return label_table(host) | table | settings
 
 
 def _networks(subnets: list[Subnet6]) -> list[str]:

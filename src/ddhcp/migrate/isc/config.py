@@ -232,6 +232,7 @@ class Isc4(Reader):
         scope = HostScope(location, self._scope, argument(statement), host=Host(location))
         skipped = len(self._for_dhcpv6)
         scope.host.declaration = scope.name
+        scope.host.label = scope.name
         self._block(statement.block, scope)
         has_dhcpv6_statements = len(self._for_dhcpv6) > skipped
         is_only_dhcpv6 = has_dhcpv6_statements and not scope.addresses and scope.host.identity == NEVER

@@ -151,7 +151,7 @@ class Isc6(Reader):
         self._pool_scopes[pool] = self._scope
 
     def _host(self, statement: Statement) -> None:
-        host = Host6(self._location(statement), declaration=argument(statement))
+        host = Host6(self._location(statement), declaration=argument(statement), label=argument(statement))
         scope = HostScope(host.location, self._scope, host.declaration, host=host)
         self._hosts[scope] = host
         self._block(statement.block, scope)

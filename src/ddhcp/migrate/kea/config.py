@@ -200,6 +200,7 @@ class Kea4(KeaServer):
     def _host(self, node: Node) -> Host:
         """Convert a reservation. Only the identifiers that host-reservation-identifiers lists are imported."""
         host = Host(node.location, hostname=node.text("hostname").strip().lower(), tags=self._classes.tags_of(node))
+        host.label = node.remark()
         for key, values in zip(_IDENTIFIERS, (host.macs, host.duids, host.circuit_ids, host.client_ids), strict=True):
             if (text := node.text(key)) and key in self._identifiers:
                 values.append(hardware(text) or octets(text))

@@ -178,7 +178,7 @@ class Kea6(KeaServer):
 
     def _host(self, node: Node, subnets: list[Subnet6]) -> Host6:
         """Convert a reservation. Only the identifiers that host-reservation-identifiers lists are imported."""
-        host = Host6(node.location, tags=self._classes.tags_of(node), subnets6=subnets)
+        host = Host6(node.location, tags=self._classes.tags_of(node), subnets6=subnets, label=node.remark())
         for key, values in zip(_IDENTIFIERS, (host.macs, host.duids), strict=True):
             if (text := node.text(key)) and key in self._identifiers:
                 values.append(hardware(text) or octets(text))

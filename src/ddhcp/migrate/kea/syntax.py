@@ -47,6 +47,13 @@ class Node:
         """Return a string value of a Kea JSON object; "" if it is missing."""
         return self.get(key, str) or ""
 
+    def remark(self) -> str:
+        """Return what the operator has noted about this object. Kea stores ``comment`` in ``user-context``."""
+        context = self.values.get("user-context")
+        noted = context.values if isinstance(context, Node) else {}
+        texts = (self.values.get("comment"), *map(noted.get, ("comment", "description", "name")))
+        return next((each for each in texts if isinstance(each, str) and each), "")
+
     def items(self, key: str, kind: type[T]) -> list[T]:
         """Return the elements of a Kea JSON list, or a single value as a list."""
         value = self.values.get(key, [])
