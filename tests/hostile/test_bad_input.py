@@ -91,7 +91,8 @@ def test_long_identifiers_are_kept_whole(size: int) -> None:
         (b"", "too-short"),
         (b"\1", "too-short"),
         (HEADER[:239], "too-short"),
-        (HEADER[:236] + b"\0\0\0\0", "bad-cookie"),
+        (HEADER[:236] + b"\0\0\0\1", "bad-cookie"),
+        (HEADER[:236] + b"\0\0\0\0", "bootp"),
         (HEADER, "bootp"),
         (HEADER + b"\xff", "bootp"),
         (HEADER + b"\0" * 300, "bootp"),
@@ -109,7 +110,8 @@ def test_crafted_messages(data: bytes, reason: str) -> None:
     """CVE-2011-2748, CVE-2011-2749, CVE-2019-1212, CVE-2025-33050. Each is counted and logged with its reason (A18)."""
     # tests/rules.md: I4, I35
     segment = survives(data, reason)
-    assert [line["reason"] for line in segment.logged("datagram-dropped")] == [reason]
+    logged = [*segment.logged("datagram-dropped"), *segment.logged("client-ignored")]
+    assert [line["reason"] for line in logged] == [reason]
 
 
 @pytest.mark.parametrize(

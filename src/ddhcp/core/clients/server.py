@@ -47,6 +47,7 @@ from .subnets.client_policy import PolicyResolver
 
 FOREIGN_SERVER_LOG_S: Final = 60.0  # interval between warnings about another DHCP server
 _BOOTP_SIGNS: Final = ("bootp", "bad-cookie")  # the reasons for which a BOOTP request fails to parse as DHCP
+_CLIENT_TYPES: Final = frozenset((0, *c.REQUEST_TYPES))  # 0: BOOTP, or an invalid option 53
 MAX_QUEUED_S: Final = 30.0  # older messages are dropped; the client has retransmitted or moved on
 
 
@@ -90,10 +91,10 @@ class Server(Component):
         context.tally.received_bytes += len(event.data)
         link = self._policies.links.get(event.link)
         if link is None:
-            context.count("dhcp.drop.no-such-link")
+            self._drop(event, "no-such-link", now)
             return
         if event.waited_s > MAX_QUEUED_S:
-            context.count("dhcp.drop.stale")
+            self._drop(event, "stale", now)
             return
         renewal = self._renewals.find(event.data)
         if renewal is None:
@@ -267,7 +268,7 @@ class Server(Component):
 
         ``reason``: why the message could not be parsed as DHCP.
         """
-        if reason not in _BOOTP_SIGNS or not self._context.config.policy.reservations:
+        if reason not in _BOOTP_SIGNS:
             return False
         try:
             request = parse_bootp(event.data)
@@ -278,7 +279,8 @@ class Server(Component):
             return True
         address = exchange.policy.reserved
         if address is None:
-            return False
+            exchange.on_ignored("bootp", NO_ADDRESS, now)
+            return True
         refusal = self._eligibility.refusal(exchange, address, BOOTP, now)
         if refusal is None or refusal is Refusal.OTHER_NODE:  # no lease is recorded, so any node may answer
             self._replies4.bootp(exchange, address, now)
@@ -286,9 +288,25 @@ class Server(Component):
             exchange.on_ignored(refusal.value, address, now)
         return True
 
+    def _drop(self, event: DhcpReceived, reason: str, now: float) -> None:
+        """Count a datagram that is dropped before admission. If it names its client, record the reason there."""
+        self._context.count(f"dhcp.drop.{reason}")
+        try:
+            request = Message.decode(event.data)
+        except DecodeError:
+            return
+        is_search = request.options.get(c.OPT_VENDOR_CLASS) == c.SEARCH_VENDOR_CLASS
+        is_from_client = request.op == c.BOOTREQUEST and request.message_type in _CLIENT_TYPES and not is_search
+        mac = event.data[CHADDR_AT : CHADDR_AT + c.ETHERNET_ADDRESS_SIZE]  # hlen itself may be what is wrong
+        if is_from_client and any(mac):
+            chaddr = mac + bytes(c.CHADDR_SIZE - len(mac))
+            message = c.MESSAGE_TYPE_NAMES.get(request.message_type, "BOOTP")
+            self._decisions.note(chaddr, now, message, "ignored", reason)
+            self._decisions.note_name(chaddr, request.name)
+
     def _on_unreadable(self, event: DhcpReceived, reason: str, now: float) -> None:
         """Count an unparsable datagram, and warn if it is a reply from another DHCP server."""
-        self._context.count(f"dhcp.drop.{reason}")
+        self._drop(event, reason, now)
         self._context.log(
             logging.DEBUG, "datagram-dropped", reason=reason, source=dotted(event.source), link=event.link,
             mac=mac_text(event.data[CHADDR_AT:]) or "-", bytes=len(event.data),

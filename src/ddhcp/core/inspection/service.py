@@ -127,6 +127,8 @@ class ServiceInspection(Component):
         refusals: dict[bytes, tuple[bytes, Decision]] = {}
         served: set[bytes] = set()  # a DHCPv6 client counts as served if any of its IAs is
         for chaddr, decision in self._decisions.since(now - REFUSED_WITHIN_S):
+            if decision.message == "INFORMATION_REQUEST":  # says nothing about the client's addresses
+                continue
             client = self._slots.client(chaddr)
             device = chaddr if client is None else client.duid
             mac = chaddr[:_MAC_SIZE] if client is None else client.mac
@@ -146,7 +148,7 @@ class ServiceInspection(Component):
         policy = self._context.config.policy
         if decision.reason == "denied":
             return mac not in policy.denied
-        if decision.reason not in ("no-reservation", "not-in-class") or not decision.wanted_in:
+        if decision.reason not in ("bootp", "no-reservation", "not-in-class") or not decision.wanted_in:
             return False
         plan = self._leases.plan
         subnet = plan.network_at(decision.wanted_in)

@@ -43,7 +43,20 @@ OUTCOMES = {
     "checking": "deferred for conflict detection",
     "ended": "accepted: the lease has ended",
 }
+# Faults of the message itself.
+_MALFORMED = {
+    "hlen": "the length of its hardware address (hlen) is above 16",
+    "hardware-address": "its hardware address is a multicast address, or does not fit its type (htype) and length",
+    "no-identity": "it has neither a hardware address nor a client identifier",
+    "bad-message-type": "its message type (option 53) is malformed",
+    "client-id-too-long": "its client identifier is longer than 255 bytes",
+    "bad-giaddr": "its relay's address (giaddr) is no unicast address",
+    "bad-ciaddr": "its own address (ciaddr) is no unicast address",
+}
 _REASONS = {
+    **_MALFORMED,
+    "bootp": "a BOOTP client is served only if an address in its subnet is reserved for its Ethernet address",
+    "no-such-link": "it arrived on an interface that this server was not serving",
     "no-free-address": "this server had no free address; the client gets an offer as soon as there is one",
     "reservation-unavailable": "its reserved address is held by another client or withheld, and no range serves it",
     "who-uses-it": "another host may be using this client's address",
@@ -106,6 +119,9 @@ _LENGTH_REASONS = {
 # Reasons that apply regardless of how many addresses are free.
 _DENIALS = frozenset(
     {
+        *_MALFORMED,
+        "bootp",
+        "relay-elsewhere",
         "denied",
         "denied-host",
         "denied-class",

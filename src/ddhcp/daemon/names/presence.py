@@ -106,7 +106,7 @@ def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> 
 def _await_replies(links: Mapping[socket.socket, Interface], icmp: IcmpProber, timeout_s: float) -> set[int]:
     """Wait for the next ARP or ICMP packets, and return their senders' addresses."""
     poller = select.poll()  # select() refuses descriptors above 1023, which a server of many VLANs has
-    for each in (*links, icmp.fileno()):
+    for each in [link.fileno() for link in links] + [icmp.fileno()]:
         poller.register(each, select.POLLIN)
     ready = dict(poller.poll(timeout_s * 1000))
     answered: set[int] = {reply.address for reply in icmp.receive(time.monotonic())}

@@ -21,7 +21,7 @@ from typing import Final
 
 from ....dhcp import DecodeError
 from ....dhcp import constants as c4
-from ....dhcp.keys import ia_identity
+from ....dhcp.keys import ia_chaddr, ia_identity
 from ....dhcp6 import Ia, Message, parse_request
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
@@ -37,8 +37,9 @@ from ...records import StoredLease
 from ...state.blocks import UNKNOWN_ADDRESS
 from ...state.client_log import client_fields6
 from ...state.component import Component, State
+from ...state.decision_log import MAX_CLIENTS
 from ...state.internal_events import LinksChanged
-from ...state.limits import RateLimiter
+from ...state.limits import RateLimiter, remember
 from ...state.timers import Schedule
 from ..admission.load_balancing import LoadBalancer
 from ..admission.rate_limits import INFORM_BURST, INFORMS_PER_S
@@ -57,6 +58,8 @@ from .transaction import Transaction
 
 _COUNTERS: Final = {kind: f"dhcp6.recv_{name.lower().replace('-', '_')}" for kind, name in c.MESSAGE_TYPE_NAMES.items()}
 _LEASE_REQUESTS: Final = (c.SOLICIT, c.REQUEST, c.RENEW, c.REBIND)
+_DECISION_NAMES: Final = {c.SOLICIT: "DISCOVER", c.RENEW: "REQUEST", c.REBIND: "REQUEST"}  # the log has DHCPv4's terms
+_NO_IAID: Final = 0xFFFFFFFF
 
 
 class Server6(Component):
@@ -151,16 +154,16 @@ class Server6(Component):
         try:
             request = parse_request(event.data)
         except DecodeError as error:
-            self._drop(event, error.reason)
+            self._drop(event, error.reason, now)
             return
         context.count(_COUNTERS[request.kind])
         link = self.links.links.get(event.link)
         if link is None or context.address == UNKNOWN_ADDRESS:
-            self._drop(event, "no-such-link")
+            self._drop(event, "no-such-link", now)
         elif not request.relays and not event.is_multicast:
-            self._drop(event, "unicast")  # RFC 9915 16
+            self._drop(event, "unicast", now)  # RFC 9915 16
         elif event.waited_s > (STALE_AFTER_S if request.kind in (c.RELEASE, c.DECLINE) else MAX_QUEUED_S):
-            self._drop(event, "stale")
+            self._drop(event, "stale", now)
         else:
             self._admit(self._transaction(request, event, link, now), now)
 
@@ -211,12 +214,33 @@ class Server6(Component):
                     return True
         return False
 
-    def _drop(self, event: Dhcp6Received, reason: str) -> None:
+    def _drop(self, event: Dhcp6Received, reason: str, now: float) -> None:
         self._context.count(f"dhcp6.drop.{reason}")
         self._context.log(
             logging.DEBUG, "dhcp6-datagram-dropped", reason=reason, source=address_text(event.source), link=event.link,
             bytes=len(event.data),
         )  # fmt: skip
+        if reason in ("too-long", "no-client-id", "bad-client-id"):
+            return
+        try:
+            request = Message.decode(event.data)
+        except DecodeError:
+            return
+        self._note_outside_pipeline(request, event, "ignored", reason, now)
+
+    def _note_outside_pipeline(
+        self, request: Message, event: Dhcp6Received, outcome: str, reason: str, now: float
+    ) -> None:
+        """Record the outcome of a message none of whose IAs is handled: under its first IA, or a made-up one."""
+        if not request.client_id or request.kind not in c.REQUEST_TYPES:
+            return
+        identity = _first_identity(request)
+        chaddr = ia_chaddr(identity)
+        recent = self.associations.recent
+        if chaddr not in recent:
+            remember(recent, chaddr, (identity, Binding6(mac=Sender(request, event).mac)), MAX_CLIENTS)
+        message = _DECISION_NAMES.get(request.kind) or c.MESSAGE_TYPE_NAMES[request.kind]
+        self._decisions.note(chaddr, now, message, outcome, reason)
 
     def _admit(self, transaction: Transaction, now: float) -> None:
         """Drop a message that is for another server or from a denied client, and dispatch any other by its type."""
@@ -281,6 +305,8 @@ class Server6(Component):
             if not request.relays:
                 self._decisions.arrivals6.on_link(transaction.event.link).informed_at = now
             self._replies.information(transaction)
+            if ia_chaddr(_first_identity(request)) in self.associations.recent:  # an earlier one was ignored
+                self._note_outside_pipeline(request, transaction.event, "granted", "", now)
         else:  # without any IA, the client gets options alone
             transaction.commits = request.kind != c.SOLICIT
             self._replies.bindings(transaction, now)
@@ -312,6 +338,8 @@ class Server6(Component):
                 association.chaddr, now, "DISCOVER" if request.kind == c.SOLICIT else "REQUEST", "ignored", reason
             )
             self._decisions.note_name(association.chaddr, transaction.name)
+        if request.kind == c.INFORMATION_REQUEST:
+            self._note_outside_pipeline(request, transaction.event, "ignored", reason, now)
         fields = client_fields6("-", transaction.duid, request.ias[0].iaid if request.ias else 0, transaction.mac)
         if request.link_address:
             fields["relay"] = address_text(request.link_address)
@@ -387,3 +415,9 @@ class Server6(Component):
             statuses[key] = c.STATUS_SUCCESS if ended else statuses.get(key, c.STATUS_NO_BINDING)
         ias = [Ia(kind, iaid, status=status) for (kind, iaid), status in statuses.items()]
         self._replies.status(transaction, c.STATUS_SUCCESS, ias)
+
+
+def _first_identity(request: Message) -> bytes:
+    if not request.ias:
+        return ia_identity(c.OPT_IA_NA, _NO_IAID, request.client_id)
+    return ia_identity(request.ias[0].kind, request.ias[0].iaid, request.client_id)

@@ -55,6 +55,13 @@ _REASONS: Final = {
     "too-many-identities": "the client has reached the limit on addresses or prefixes",
     "discover-rate": "the Solicit rate limit was exceeded",
     "confirm-without-address": "its Confirm names no address",
+    "unicast": "it was sent to this server's own address, but a client must use multicast (RFC 9915 16)",
+    "no-server-id": "it lacks the Server Identifier that its type requires",
+    "unexpected-server-id": "it has a Server Identifier, which its type forbids",
+    "bad-server-id": "its Server Identifier is no DUID",
+    "unexpected-ia": "an Information-request must not ask for addresses or prefixes",
+    "too-many-ias": "it has more IAs than this server accepts in one message",
+    "too-many-leases": "one of its IAs names more addresses or prefixes than this server accepts",
 }
 
 
@@ -218,7 +225,8 @@ class Explainer:
             decisions = [self._row(client, each, now) for each in self._node.decisions.of(chaddr)]
             if decisions:
                 kind = "IA_PD" if client.is_prefix else "IA_NA"
-                because.append(f"DHCPv6 {kind} {client.iaid}: {describe_decision(decisions[-1], _OUTCOMES)}")
+                ia = "" if decisions[-1]["message"] == "INFORMATION_REQUEST" else f" {kind} {client.iaid}"
+                because.append(f"DHCPv6{ia}: {describe_decision(decisions[-1], _OUTCOMES)}")
             rows += decisions
         for host in hosts:
             if reserved := _reserved(host, self._node):
