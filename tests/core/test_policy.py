@@ -32,7 +32,6 @@ HOST = p.Reservation((MAC,), address=0x0A000005)
         (lambda: p.Reservation((b"\1" * 6,)), "is no device's hardware address"),
         (lambda: p.Reservation((MAC,), hostname=b"a b"), "has spaces"),
         (lambda: p.Reservation((MAC,), client_ids=(b"",)), "client identifier"),
-        (lambda: p.ClientClass("all"), "class all: give a criterion"),
         (lambda: p.ClientClass("all", vendor_prefixes=(b"",)), "empty value"),
         (lambda: p.ClientClass("all", mac_prefixes=(bytes(7),)), "at most 6"),
         (lambda: p.Profile(renewal_time_s=60, rebinding_time_s=60), "not shorter than rebinding time"),

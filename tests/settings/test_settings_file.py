@@ -305,7 +305,6 @@ def test_invalid_utf8_is_rejected() -> None:
             "f.toml:4: reservation[2].called: a is already used by reservation[1]",
         ),
         ("[dhcp]\nlease-time = 100\nmin-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is shorter than"),
-        ("[[class]]\nname = 'a'", "f.toml:1: class[1]: class a: give a criterion"),
         ("[[subnet]]\nnetwork = '10.0.5.0/24'\nranges = ['10.0.5.9-10.0.5.1']", "f.toml:1: subnet[1]: range"),
         (
             "[[reservation]]\ncalled = 'a'\naddress = '10.0.0.9'\n[[reservation]]\ncalled = 'b'\naddress = '10.9.0.9'",

@@ -112,6 +112,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if not has_content and not client.reservations:
         suggested = _address_to_suggest(daemon, device)
         raise CtlError(f"{device} has no address now; give one: ddhcpctl reserve {device} {suggested}")
+    is_named = not (client.mac or client.identifier or client.address or client.address6)
     reply = _ask(
         daemon,
         options,
@@ -120,6 +121,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         address=address,
         subnet=options.subnet,
         device_name=client.name,
+        chosen_as=(client.name or options.subject) if is_named else None,
         affected=True,
         limit=_reply_limit(options),
         **settings,

@@ -142,8 +142,7 @@ def _build_policy(settings: Settings) -> _Result:
         return tuple(made)
 
     reservations = build_all(dhcp.RESERVATION, _RESERVATION_CACHE.next_round(len(settings.all_of(dhcp.RESERVATION))))
-    assigned = {name for host in reservations for name in host.classes}
-    classes = build_all(dhcp.CLASS, lambda entry: _class(entry, assigned))
+    classes = build_all(dhcp.CLASS, _class)
     subnets = build_all(dhcp.SUBNET, lambda entry: _subnet6(entry, settings) if _is_ipv6(entry) else _subnet(entry))
     problems += _duplicates(settings) + _overlapping(settings) + _unknown_classes(settings)
     problems += [problem for entry in settings.all_of(dhcp.SUBNET) for problem in _of_other_family(entry)]
@@ -427,8 +426,7 @@ def _reservation(entry: Entry) -> core.Reservation:
     )
 
 
-def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
-    """Build a client class. ``assigned``: the names of the classes in which reservations put their hosts."""
+def _class(entry: Entry) -> core.ClientClass:
     circuit_ids = entry.get(dhcp.CIRCUIT_ID)
     remote_ids = entry.get(dhcp.REMOTE_ID)
     return core.ClientClass(
@@ -441,7 +439,6 @@ def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
         sent=conditions(entry.get(dhcp.CLASS_SENDS)) + port_conditions(circuit_ids, remote_ids),
         subnets=_networks(entry.get(dhcp.IN_SUBNETS)),
         subnets6=_prefixes(entry.get(dhcp.IN_SUBNETS)),
-        is_assigned=entry.get(dhcp.CLASS_NAME) in assigned,
         any_of=entry.get(dhcp.ANY_OF),
         all_of=entry.get(dhcp.ALL_OF),
         none_of=entry.get(dhcp.NONE_OF),

@@ -11,3 +11,8 @@ def ignores_shared_failover(software: str) -> bool:
 def rejects_unused_ranges(software: str) -> bool:
     """Return whether a peer leaves out a subnet that has both ``ranges`` and ``reservations-only``."""
     return any(software.startswith(f"ddhcp 0.{minor}.") for minor in range(8))
+
+
+def rejects_empty_class(software: str) -> bool:
+    """Return whether a peer leaves out a class without criteria and members, and every entry that names the class."""
+    return any(software.startswith(f"ddhcp 0.{minor}.") for minor in range(10))

@@ -72,6 +72,8 @@ class Sent:
 class ClientClass:
     """A client class. A member must meet every given criterion, each by at least one of its values.
 
+    A host whose reservation names the class is a member too. A class without criteria has only such members.
+
     ``vendor_prefixes``: prefixes of option 60. ``user_classes``: values of option 77.
     ``mac_prefixes``: 1 to 6 leading bytes of the MAC.
     ``circuit_ids``, ``remote_ids``: exact values of option 82's sub-options 1 and 2.
@@ -81,7 +83,7 @@ class ClientClass:
     ``ranges``, ``ranges6``: addresses that only members get, in preference to others.
     ``deny``: members are not served.
     ``subnets``, ``subnets6``: where ``profile`` and ``deny`` apply; both empty for all.
-    ``is_assigned``: reservations name this class, so it needs no criterion.
+    ``is_assigned``: has no effect, and remains for released callers.
     """
 
     name: str
@@ -115,8 +117,6 @@ class ClientClass:
 
     def __post_init__(self) -> None:
         criteria = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
-        if not self.has_criteria and not self.is_assigned:
-            raise ConfigError(f"class {self.name}: give a criterion, else it would be everyone")
         if not all(value for values in criteria for value in values):
             raise ConfigError(f"class {self.name}: an empty value matches nobody or everybody; leave it out")
         if any(len(prefix) > _MAC_SIZE for prefix in self.mac_prefixes):

@@ -21,6 +21,8 @@ from ...core.pool import FIRST_SLOT
 from ...dhcp.keys import names_former_host
 from ...primitives.identifiers import Address, NodeIdentity
 from ...settings import dhcp
+from ...settings.labels import read_label
+from ...settings.value_types import BadValue
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.messages import Client
 from ..rows import binding_fields, hostname_text, mac_text, node_text
@@ -77,7 +79,8 @@ class ClientCommands:
             lease = self._cluster.find_lease(address, self._clock())
 
         def make(shared: RecordMap) -> Changes:
-            changes = self._reservation_changes(shared, host, label, only)
+            new_label = self._first_label(shared, host, arguments) if label is None else label
+            changes = self._reservation_changes(shared, host, new_label, only)
             return {**labels.remember(shared, host.mac, device_name), **changes}
 
         def report(results: tuple[replies.Change, tuple[NodeIdentity, Client] | None]) -> replies.HostChange:
@@ -87,6 +90,15 @@ class ClientCommands:
             return {**answer, "shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
+
+    def _first_label(self, shared: RecordMap, host: edits.HostEdit, arguments: Arguments) -> str | None:
+        """Return the name by which the operator has chosen a device, if its new reservation would have no name."""
+        if host.name or self._entries_of(shared, host.mac) or self._hosts.label_of(host.mac):
+            return None
+        try:
+            return read_label(arguments.get("chosen_as") or "") or None
+        except BadValue:  # a client may send any name
+            return None
 
     def _require_not_reserved_for_another(self, address: Address, host: edits.HostEdit) -> None:
         taken = self._node.config.policy.hosts.by_address.get(address)

@@ -153,8 +153,9 @@ class ConfigCommands:
         overridden = sorted(after.overridden.keys() & edit.changes.keys()) if dry_run else []
         own_warnings = [*map(str, objections), *edit_rules.denial_warnings(self._node, edit.changes)]
         own_warnings += [f"{key} is not in force here: {after.overridden[key]}" for key in overridden]
+        of_names = edit_rules.name_warnings(before.shared.values, edit.changes)  # a generator, for the thread
         return self.manager.runtime.background(
-            lambda: abridged([*own_warnings, *edit_warnings(before, after, edit.changes, servers)])
+            lambda: abridged([*own_warnings, *edit_warnings(before, after, edit.changes, servers), *of_names])
         )
 
     def _servers(self) -> dict[str, list[str]]:

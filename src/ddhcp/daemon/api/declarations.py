@@ -180,7 +180,7 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
             "old_mac": string("Move the reservation from this MAC address"),
             **_DEVICE_EDIT,
         },
-        socket_only=_DEVICE_NAME | _LISTED,
+        socket_only=_DEVICE_NAME | _LISTED | {"chosen_as": string("The name by which the operator chose the device")},
     ),
     commands.UNRESERVE_HOST: Declaration(
         {

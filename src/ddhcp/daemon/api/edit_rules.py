@@ -16,9 +16,10 @@ from typing import Any, Final
 
 from ...console.phrases import listed
 from ...core import Node
-from ...core.compat.shared_settings import ignores_shared_failover, rejects_unused_ranges
+from ...core.compat.shared_settings import ignores_shared_failover, rejects_empty_class, rejects_unused_ranges
 from ...core.ipv6.prefix import ANY_LINK, Prefix
 from ...core.views import PeerView
+from ...dhcp import host_label
 from ...primitives.identifiers import Address
 from ...settings import dhcp, failover
 from ...settings.families import is_inside
@@ -29,6 +30,11 @@ from ..shared_config.records import IPV6, Changes, Values
 from .arguments import RequestError
 
 _SUBNET: Final = f"{dhcp.SUBNET.name} "
+_CLASS: Final = f"{dhcp.CLASS.name} "
+_CRITERIA: Final = (
+    dhcp.VENDOR_CLASS, dhcp.USER_CLASS, dhcp.MAC_PREFIX, dhcp.CIRCUIT_ID, dhcp.REMOTE_ID, dhcp.CLASS_SENDS, dhcp.ANY_OF,
+    dhcp.ALL_OF, dhcp.NONE_OF,
+)  # fmt: skip
 
 
 def as_reserved(address: IPv6Address, followed: Sequence[Prefix]) -> IPv6Address:
@@ -98,6 +104,7 @@ def _subnets_with_ranges(current: Values) -> Iterator[tuple[str, IPv4Network | I
 def require_known_to(peers: Sequence[PeerView], current: Values, changes: Changes) -> None:
     """Raise :class:`RequestError` for a change that a peer of an older version cannot apply."""
     _require_shared_failover(peers, current, changes)
+    _require_members(peers, current, changes)
     older = [peer.name or peer.node_id.hex() for peer in peers if rejects_unused_ranges(peer.software)]
     if not older:
         return
@@ -126,6 +133,47 @@ def _require_shared_failover(peers: Sequence[PeerView], current: Values, changes
                 "put the value into each server's file",
                 "conflict",
             )
+
+
+def _require_members(peers: Sequence[PeerView], current: Values, changes: Changes) -> None:
+    """Refuse to leave a class without criteria and members, if an older peer would then drop what names the class."""
+    older = [peer.name or peer.node_id.hex() for peer in peers if rejects_empty_class(peer.software)]
+    if not older or not any(key.startswith(_CLASS) or _classes_of(key, current) for key in changes):
+        return
+    if emptied := _empty_classes({**current, **changes}) - _empty_classes(current):
+        raise RequestError(
+            f"class {min(emptied)}: a server before version 0.10 rejects a class without criteria and members "
+            f"({listed(older)}); upgrade that server first, or add or remove the class together with its only member: "
+            "ddhcpctl config edit",
+            "conflict",
+        )
+
+
+def _empty_classes(values: Changes) -> set[str]:
+    classes = filter(None, (_fields(key, values) for key in values if key.startswith(_CLASS)))
+    names = {each[dhcp.CLASS_NAME.name] for each in classes if not any(each.get(x.name) for x in _CRITERIA)}
+    return names and names - {name for key in values for name in _classes_of(key, values)}
+
+
+def _classes_of(key: str, values: Changes) -> Sequence[str]:
+    """Return the classes that an entry assigns. Most entries assign none, and are not worth parsing."""
+    field = dhcp.HOST_CLASSES.name
+    may_assign = field in (values.get(key) or "") and key.removeprefix(IPV6).startswith(RESERVATION)
+    return _fields(key, values).get(field, ()) if may_assign else ()
+
+
+def name_warnings(current: Values, changes: Changes) -> Iterator[str]:
+    """Warn of each newly reserved host name that DNS publishes in another form."""
+    keys = _reservation_keys(changes)
+    stored_names = {_fields(key, current).get(dhcp.HOST_HOSTNAME.name) for key in keys}
+    for name in dict.fromkeys(_fields(key, changes).get(dhcp.HOST_HOSTNAME.name) for key in keys):
+        if not name or name in stored_names or not _is_host_name(name):
+            continue
+        label = host_label(name.encode())
+        if label is None:
+            yield f"DNS does not publish the name {name}; begin it with a letter"
+        elif label != name.lower():
+            yield f"DNS publishes the name {name} as {label}, in the network's domain; join words with hyphens"
 
 
 def objections(node: Node, current: Values, changes: Changes) -> Iterator[RequestError]:
