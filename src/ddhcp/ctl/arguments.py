@@ -26,7 +26,8 @@ class Parser(argparse.ArgumentParser):
     """An argument parser that reports errors in one line, without the usage text."""
 
     def error(self, message: str) -> NoReturn:
-        if choice := re.search(r"invalid choice: '(.*)' \(choose from (.*)\)$", message):
+        # Python 3.15 makes one suggestion of its own, and still lists all choices.
+        if choice := re.search(r"invalid choice: '(.*?)'(?:, maybe you meant \S+)? \(choose from (.*)\)$", message):
             from difflib import get_close_matches  # on demand, for a faster start
 
             mistyped = choice[1][:MAX_MISTYPED]
