@@ -55,7 +55,7 @@ def test_a_configuration(tmp_path: Path) -> None:
     assert found["subnet"][0]["ranges"] == ["10.2.0.10-10.2.0.99", "10.2.0.120-10.2.0.130"]
     boot = {"next-server": "10.2.0.4", "boot-file": "pxelinux.0"}
     assert found["reservation"] == [
-        {"mac": "00:00:5e:00:00:01", "address": "10.2.0.5"},
+        {"name": "inner", "mac": "00:00:5e:00:00:01", "address": "10.2.0.5"},
         {"mac": "02:00:5e:00:00:02", "address": "10.2.0.6", "hostname": "lab1", **boot},
         {"client-id": b"lab\x012".hex(":"), "hostname": "lab2", "deny": True, **boot},
     ]
@@ -169,7 +169,7 @@ host dock { hardware ethernet 02:00:5e:00:00:03; fixed-address 10.2.0.5; option 
 """
     found, notes = imported(tmp_path, {"dhcpd.conf": text + LAN % ""})
     assert found["reservation"] == [
-        {"mac": [f"02:00:5e:00:00:0{n}" for n in (1, 2, 3)], "address": "10.2.0.5",
+        {"name": "cable, wifi, dock", "mac": [f"02:00:5e:00:00:0{n}" for n in (1, 2, 3)], "address": "10.2.0.5",
          "options": {"ntp-servers": ["10.2.0.7"]}}
     ]  # fmt: skip
     assert notes == [
@@ -215,7 +215,7 @@ host printer { hardware ethernet 02:00:5e:00:00:01; fixed-address printer; }
 """
     found, notes = imported(tmp_path / "etc", {"dhcpd.conf": text + LAN % ""})
     assert found["options"] == {"routers": "", "dns-servers": ["10.2.0.5", "10.2.0.9"]}
-    assert found["reservation"] == [{"mac": "02:00:5e:00:00:01", "address": "10.2.0.6"}]
+    assert found["reservation"] == [{"name": "printer", "mac": "02:00:5e:00:00:01", "address": "10.2.0.6"}]
     assert ["resolved once" in note for note in notes] == [True, False, True]
     assert notes[1].startswith("time.school.example: the host name does not resolve")
 
@@ -311,7 +311,7 @@ host a {
 """
     (tmp_path / "leases").write_text(hosts)
     text = f'omapi-port 7911; lease-file-name "{tmp_path}/leases";\n' + LAN % ""
-    reserved = {"mac": "02:00:5e:00:00:01", "address": "10.2.0.7", "hostname": "a.lab.example"}
+    reserved = {"name": "a", "mac": "02:00:5e:00:00:01", "address": "10.2.0.7", "hostname": "a.lab.example"}
     boot = {"next-server": "10.2.0.4", "boot-file": "pxelinux.0"}
     for files in ({"dhcpd.conf": text}, {"dhcpd.conf": LAN % "", "dhcpd.leases": f"lease 10.2.0.9 {{ }}\n{hosts}"}):
         found, notes = imported(tmp_path / str(len(files)), files)

@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN, is_host_address
 from ..settings.dhcp import MAX_RESERVATIONS, MAX_SUBNETS
+from ..settings.labels import MAX_LENGTH
 from .conditions import ALWAYS, NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
 from .model import Host, ImportFailed, ImportModel, Range, Subnet, Subnet6, SubnetIndex
 from .report import Severity, printable
@@ -212,6 +213,7 @@ def _merge_by_address(hosts: list[Host], model: ImportModel) -> list[Host]:
             continue
         for kind in IDENTIFIERS:
             getattr(first, kind).extend(getattr(host, kind))
+        first.label = ", ".join(filter(None, dict.fromkeys((*first.label.split(", "), host.label))))[:MAX_LENGTH]
         if (host.hostname, host.scopes, host.tags) != (first.hostname, first.scopes, first.tags):
             model.note(host.location, host.address, "the host now has the settings of the first one with its address")
     return merged
