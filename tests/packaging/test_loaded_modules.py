@@ -28,6 +28,7 @@ def test_a_server_with_a_file_and_a_key(user: list[str], tmp_path: Path) -> None
     with running([sys.executable, "-c", REPORT + FROM_SOURCE, *flags(tmp_path), *files, *user], tmp_path / "log"):
         lease()
     loaded = set((tmp_path / "log").read_text().rpartition("modules ")[2].split())
+    loaded.discard("_missing_stdlib_info")  # a part of Python 3.15 that its list of standard modules lacks
     assert {name.partition(".")[0] for name in loaded} - sys.stdlib_module_names == {"ddhcp"}
     assert loaded & UNUSED_STANDARD == set()
     assert {name for name in loaded if name.startswith("ddhcp.") and UNUSED_PARTS & set(name.split("."))} == set()

@@ -29,11 +29,21 @@ COMMANDS = (
     "reload",
 )
 
+# As if Python and every library lay in root's home too.
+ONLY_ROOT_IMPORTS = """
+import os, sys
+class OnlyRoot:
+    def find_spec(name, *_):
+        if os.geteuid():
+            raise ModuleNotFoundError(name, name=name)
+sys.meta_path.insert(0, OnlyRoot)
+"""
 
-def command_line(site: Path, directory: Path) -> list[str]:
+
+def command_line(site: Path, directory: Path, before: str = "") -> list[str]:
     (directory / "ddhcp.toml").write_text('dhcp.lease-time = "1h"\n')
     start = f"import sys; sys.pycache_prefix = None; {START.format(str(site))}"  # the copy has its bytecode
-    return [sys.executable, "-c", start, *flags(directory), "-F", str(directory / "ddhcp.toml")]
+    return [sys.executable, "-c", before + start, *flags(directory), "-F", str(directory / "ddhcp.toml")]
 
 
 def failing_commands(directory: Path) -> list[str]:
@@ -61,11 +71,16 @@ def test_the_daemons_user_need_not_read_the_installation(tmp_path: Path) -> None
     state.mkdir()
     shutil.chown(state, "nobody")
     further = ["--user", "nobody", "--http", f"unix:{state}/http"]
-    with running([*command_line(installed.parent, state), *further], tmp_path / "log"):
+    with running([*command_line(installed.parent, state, ONLY_ROOT_IMPORTS), *further], tmp_path / "log"):
         lease()
         assert failing_commands(state) == []
+        curl = ["curl", "-fsSN", "--max-time", str(TIMEOUT_S), "--unix-socket", state / "http"]
+        with subprocess.Popen([*curl, "http://localhost/api/v1/events/stream"], stdout=subprocess.PIPE) as stream:
+            assert stream.stdout.readline()
+            stream.terminate()
         for path in ("/", "/metrics", "/api/v1/leases?search=x", "/api/v1/openapi.json"):
-            subprocess.check_output(["curl", "-fsS", "--unix-socket", state / "http", f"http://localhost{path}"])
+            subprocess.check_output([*curl, f"http://localhost{path}"])
+    assert "ModuleNotFoundError" not in (tmp_path / "log").read_text()
 
 
 @pytest.mark.slow

@@ -12,11 +12,10 @@ from ...console.errors import StartError
 from .late_modules import late_modules
 from .privileges import Identity
 
-# What the daemon's functions import from outside ddhcp, as tests/test_imports.py checks. Sockets load the codec idna.
+# What the daemon's functions import from outside ddhcp, as tests/test_imports.py checks.
 LIBRARIES = (
     "cryptography.fernet",
     "difflib",
-    "encodings.idna",
     "importlib.util",
     "shlex",
     "shutil",
@@ -24,7 +23,11 @@ LIBRARIES = (
     "tomllib",
     "unicodedata",
 )
-_CHOSEN_AT_START = ("ddhcp.daemon.http", "ddhcp.daemon.registry")  # large, and only a restart turns them on
+# What Python and the libraries load on first use. tests/packaging/test_replaced_files.py runs a daemon without others.
+_CODECS = ("ascii", "cp1252", "idna", "latin_1", "unicode_escape", "utf_16", "utf_16_be", "utf_16_le", "utf_8_sig")
+_FOR_HTTP = ("anyio._backends._asyncio", "uvicorn.lifespan.off")
+_HTTP = "ddhcp.daemon.http"
+_CHOSEN_AT_START = (_HTTP, "ddhcp.daemon.registry")  # large, and only a restart turns them on
 
 
 def preload_if_unreadable(identity: Identity) -> None:
@@ -34,7 +37,11 @@ def preload_if_unreadable(identity: Identity) -> None:
     files = [__file__, contextlib.__file__, *(spec.origin for spec in specs if spec and spec.origin)]
     if os.geteuid() != 0 or _can_read(identity, *files):
         return
-    for name in (*LIBRARIES, *(name for name, _ in late_modules() if not name.startswith(unused))):
+    names = [*LIBRARIES, *(f"encodings.{codec}" for codec in _CODECS)]
+    names += [name for name, _ in late_modules() if not name.startswith(unused)]
+    if _HTTP not in unused:
+        names += _FOR_HTTP
+    for name in names:
         with contextlib.suppress(ImportError, StartError):  # a missing library is reported when a setting needs it
             importlib.import_module(name)
 
