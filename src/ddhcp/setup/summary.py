@@ -29,6 +29,7 @@ from ..settings.listen_address import ANY, ListenAddress, parse_listen
 from .host import Link
 from .instance import Instance
 from .notify import destination_labels
+from .switches import dashboard_place
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -115,7 +116,8 @@ def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None
     if address is None or address.host is None:
         return None
     if ip_address(address.host).is_unspecified:
-        address = ListenAddress(str(link.address.ip), address.port, None)
+        host = link.address.ip if address.interface == link.interface.name else dashboard_place(link)[1]
+        address = ListenAddress(str(host), address.port, None)
     is_ours = settings[schema.HTTP_TOKEN_FILE] == str(instance.file("token"))
     lines = instance.file("token").read_text().splitlines() if is_ours else []
     # A token with a name beside it belongs to one person, and is not shown.

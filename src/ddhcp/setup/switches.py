@@ -12,11 +12,13 @@ import re
 import socket
 import subprocess
 import tempfile
+from ipaddress import IPv4Address
 from pathlib import Path
 
 from ..console.errors import StartError
 from ..daemon.http.service import require_libraries
 from ..daemon.http.tls import server_context
+from ..daemon.links.interfaces import get_interface
 from ..settings import Settings, names, schema
 from ..settings.listen_address import ANY, ListenAddress
 from ..settings.toml_syntax import decode
@@ -30,11 +32,23 @@ _CERTIFICATE = "crt"
 _PRIVATE_KEY = "crt-key"
 
 
+def dashboard_place(link: Link) -> tuple[str, IPv4Address]:
+    """Return the interface and the address at which a browser in the clients' network reaches this very machine.
+
+    The address of a macvlan device may be common to all nodes of a mesh, while its parent has the node's own.
+    """
+    parent = get_interface(socket.if_indextoname(link.interface.parent)) if link.interface.parent else None
+    if parent is not None and parent.ipv4 is not None and IPv4Address(parent.ipv4[0]) in link.network:
+        return parent.name, IPv4Address(parent.ipv4[0])
+    return link.interface.name, link.address.ip
+
+
 def dashboard_settings(instance: Instance, link: Link) -> dict[str, object]:
     """Return the usual values of a dashboard. Raises :class:`StartError` if its packages are missing."""
     require_libraries()
+    interface, _ = dashboard_place(link)
     # By interface, so that the daemon still starts after the machine is renumbered.
-    listen = ListenAddress(ANY, DASHBOARD_PORT, None, link.interface.name)
+    listen = ListenAddress(ANY, DASHBOARD_PORT, None, interface)
     return {schema.HTTP_LISTEN.key: str(listen), schema.HTTP_TOKEN_FILE.key: str(instance.file("token"))}
 
 
@@ -85,11 +99,12 @@ def provide_certificate(instance: Instance, link: Link, values: dict[str, object
     if values.get(schema.HTTP_CERT_FILE.key) != str(certificate) or certificate.exists():
         return
     host = re.sub("[^A-Za-z0-9.-]", "-", socket.gethostname()) or "ddhcp"
+    _, address = dashboard_place(link)
     with tempfile.TemporaryDirectory() as directory:
         command = (
             "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
             "-days", str(CERTIFICATE_DAYS), "-subj", f"/CN={host}",
-            "-addext", f"subjectAltName=IP:{link.address.ip},DNS:{host}", "-out", _CERTIFICATE, "-keyout", _PRIVATE_KEY,
+            "-addext", f"subjectAltName=IP:{address},DNS:{host}", "-out", _CERTIFICATE, "-keyout", _PRIVATE_KEY,
         )  # fmt: skip
         try:
             subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, capture_output=True, check=True)
