@@ -14,6 +14,8 @@ ENGINE = "tests/packaging/test_container.py runs the compose file with Podman"
 SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
 ANSIBLE = "tests/netns/test_automation.py takes it from the page and runs it against a pair"
 CLUSTER = "it needs a cluster; tests/netns/test_automation.py gives the manifest to an API server"
+RECIPE = "tests/netns/test_mesh_recipe.py takes it from the mesh guide and runs it"
+RADIO = "it needs a radio"
 TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 
 # Skipped commands.
@@ -21,7 +23,20 @@ NOT_RUN = {
     "/ip dhcp-server lease print terse file=leases": "it needs RouterOS",
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
     "ddhcp init --ipv6": "tests/docs/setup/how-to/ipv6.sh makes its pair with that flag",
-    "ddhcp init --mesh -c br-lan -i bat0": "the README's test has a pair; the mesh guide's test runs this command",
+    "apt install batctl dnsmasq hostapd iw nftables": "it needs the Internet; tools/unpack provides the programs",
+    "cp -r packaging/examples/mesh-node/etc packaging/examples/mesh-node/usr /": RECIPE,
+    "sed -i 's/^NODE=.*/NODE=7/' /etc/default/mesh-node": RECIPE,
+    "systemctl enable --now mesh-node": RECIPE,
+    "systemctl restart dnsmasq": RECIPE,
+    "cp packaging/examples/mesh-node/hostapd.conf /etc/hostapd": RADIO,
+    "systemctl unmask hostapd": RADIO,
+    "systemctl enable --now hostapd": RADIO,
+    "ddhcp init --mesh -c anygw -i br-client": RECIPE,
+    "ddhcp join --mesh -c anygw -i br-client ddhcp1.TOKEN": RECIPE,
+    "sed -i 's/^NODE=.*/NODE=8/' /mnt/etc/default/mesh-node": RECIPE,
+    "echo barn >/mnt/etc/hostname": RECIPE,
+    "truncate -s 0 /mnt/etc/machine-id": RECIPE,
+    "rm -r /mnt/var/lib/ddhcp/lan": RECIPE,
     "make test": RECURSIVE,
     "make test-all": RECURSIVE,
     "make site": CI_BEFORE,
@@ -85,7 +100,6 @@ NOT_RUN = {
     "userdel ddhcp": WHEEL,
     "docker compose -f compose.lan.yaml up --detach --build": ENGINE,
     "docker exec -i ddhcp": "it only precedes other commands",
-    'ip route replace "$2" dev br-client': "it is a line for the operator's own hook",
     "docker logs ddhcp": ENGINE,
     "docker exec ddhcp ddhcp init": ENGINE,
     "docker exec ddhcp ddhcpctl status": ENGINE,
@@ -123,7 +137,6 @@ RUN_INSTEAD = {
         "switch_over ddhcp init --from /etc/dnsmasq.conf /root/ddhcp.toml"
     ),
     "ddhcp join 192.168.1.2 ddhcp1.TOKEN": "second $(ddhcp init --json | field join_command)",
-    "ddhcp join --mesh -c br-client -i bat0 ddhcp1.TOKEN": "second $(ddhcp init | grep '^  ddhcp join')",
     "ddhcp init --from /mnt/usb/ddhcp.backup": "lose_both_servers; ddhcp init --from /mnt/usb/ddhcp.backup",
     "tar -C / -xf /mnt/usb/ddhcp.tar": "rm -r /etc/ddhcp/* /var/lib/ddhcp/*; tar -C / -xf /mnt/usb/ddhcp.tar",
     "ddhcpctl retire cellar": "eventually ddhcpctl retire cellar",

@@ -1,11 +1,16 @@
-"""Both layouts of docs/how-to/mesh.md by its commands, as in tests/docs and tests/netns, but on real batman-adv."""
+"""Both layouts of docs/how-to/mesh.md by its commands, as in tests/netns, but on real batman-adv."""
 
 from __future__ import annotations
+
+import compileall
+import subprocess
+import sys
 
 import pytest
 
 from support.emulated.machine import Client, Host
 from support.emulated.radio import Air, Router
+from support.machine import ROOT
 from support.mesh_guide import command, join_command
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated, pytest.mark.repetition]
@@ -19,25 +24,11 @@ def told(client):
     return client.read("options").strip().split("/")
 
 
-def test_two_commands_set_up_a_server_on_each_node(machine):
-    air = Air(machine, "air", [("a", "b")])
-    a, b = nodes = [Router(air, name, avoids_loops=True) for name in "ab"]
-    for node in nodes:
-        node.run("ip link add wlan up master br-client type dummy")  # gives the bridge a carrier
-        steps = ("ip link set br-client address", "ip address add 10.0.128.1/", "echo 1 >")
-        node.run("\n".join([*map(command, steps), RESOLVER]))
-    printed = a.operate(command("ddhcp init --mesh"))
-    printed += b.operate(join_command(printed))
-    print(printed)
-    assert "warning" not in printed.lower()
-
-    phone = Client(machine, "phone", a)
-    address = phone.lease()
-    assert told(phone) == ["10.0.128.1", "10.0.128.1"]
-    a.operate(command("ddhcpctl config set dns-servers="))
-    phone.roam(b)
-    assert phone.renew() == address
-    assert told(phone) == ["10.0.128.1", "10.0.128.53"]
+def test_a_mesh_built_by_the_guide_keeps_its_devices_online():
+    compileall.compile_dir(ROOT / "src", quiet=1)  # or the machine would, slowly
+    path = f"PATH=/usr/bin:/usr/sbin:{ROOT}/build/programs/bin"
+    story = ("env", path, f"PYTHONPATH={ROOT}/tests", sys.executable, "-m", "support.mesh_recipe.on_batman")
+    subprocess.run([ROOT / "tools" / "vm", "--virtual-time", *story], stdin=subprocess.DEVNULL, check=True)
 
 
 def test_a_client_reaches_the_outside_again_after_its_gateway_dies(machine):
@@ -58,7 +49,7 @@ def test_a_client_reaches_the_outside_again_after_its_gateway_dies(machine):
             ip -n outside link set to-{gateway.name} up
             ip route add default via 192.0.2.{4 * number + 1}
             nft 'table ip nat {{ chain out {{ type nat hook postrouting priority 100; oifname wan masquerade; }}; }}'
-            {command("echo 1 >")}
+            echo 1 >/proc/sys/net/ipv4/ip_forward
             {RESOLVER}
         """)
     printed = a.operate(command("ddhcp init -c bat0"))

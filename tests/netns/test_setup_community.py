@@ -17,12 +17,13 @@ __all__ = ["switch"]  # fixtures
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
+FORWARD = "echo 1 >/proc/sys/net/ipv4/ip_forward"
 RESOLVER = "dnsmasq --conf-file=/dev/null --pid-file --no-resolv --no-hosts --address=/#/192.0.2.1"
 
 
 def gateway(switch: Switch, name: str, address: str) -> Host:
     host = switch.host(name, address)
-    host.run(f"ip route delete default; {command('echo 1 >')}; {RESOLVER}")
+    host.run(f"ip route delete default; {FORWARD}; {RESOLVER}")
     return host
 
 
@@ -73,12 +74,12 @@ def test_a_joiner_that_does_not_route_keeps_the_common_router(switch: Switch) ->
 def test_the_firmware_file_lets_a_shared_dns_server_through(switch: Switch, tmp_path: Path) -> None:
     with closing(Switch(tmp_path, "air", "192.168.2.1")) as air:
         nodes = [air.host("attic", "192.168.2.2"), air.host("cellar", "192.168.2.3")]
-        nodes[0].run("ip link add br-client up type bridge")
-        switch.add_interface(nodes[1], "br-client", FIRST)
+        nodes[0].run("ip link add anygw up type bridge")
+        switch.add_interface(nodes[1], "anygw", FIRST)
         for node in nodes:
             node.write("/etc/ddhcp/mesh.toml", firmware_file())
             node.run(f"""
-                ip -4 address flush br-client; {command("ip address add 10.0.128.1/")}; {command("echo 1 >")}
+                ip -4 address flush anygw; ip address add 10.0.128.1/17 dev anygw; {FORWARD}
                 {RESOLVER}; umask 077; echo the-key-of-this-test-only >/etc/ddhcp/mesh.key
                 ddhcp -d -F /etc/ddhcp/mesh.toml -i eth0 -t 2
             """)

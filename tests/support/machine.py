@@ -35,11 +35,16 @@ class NoInit(Exception):
 
 
 class Machine:
-    """An overlay over ``/`` in a new ``directory``. Until it is booted, commands run in it as in a chroot."""
+    """An overlay over ``/`` in a new ``directory``. Until it is booted, commands run in it as in a chroot.
 
-    def __init__(self, directory: Path) -> None:
+    ``services``: those that may start at boot, beside ddhcp.
+    """
+
+    def __init__(self, directory: Path, services: tuple[str, ...] = ()) -> None:
+        self._own_services = ("ddhcp@", *services)
         run("mount", "-t", "tmpfs", "tmpfs", str(directory))
         self.root = directory / "root"
+        self.changes = directory / "upper"
         for name in ("upper", "work", "root"):
             (directory / name).mkdir()
         layers = f"lowerdir=/,upperdir={directory}/upper,workdir={directory}/work"
@@ -75,7 +80,7 @@ class Machine:
         """Wrap a command so that it runs in the overlay."""
         if self._nspawn is None:
             return ["chroot", str(self.root), *command]
-        return ["nsenter", f"--target={self._init()}", "--mount", "--pid", "--ipc", "--uts", *command]
+        return ["nsenter", f"--target={self._init()}", "--mount", "--pid", "--ipc", "--uts", "--net", *command]
 
     def run(self, *command: str) -> str:
         """Run a command in the overlay and return its output."""
@@ -85,19 +90,27 @@ class Machine:
         """Return the host path of a file in the overlay."""
         return self.root / name.lstrip("/")
 
-    def boot(self) -> None:
-        """Boot a minimal systemd in this process's network namespace. Raises :class:`NoInit`."""
+    def boot(self, *options: str, network: Path | None = None) -> None:
+        """Boot a minimal systemd in this process's network namespace. Raises :class:`NoInit`.
+
+        ``options``: further ones for systemd-nspawn. ``network``: another namespace, whose sysctls the machine may set.
+        """
+        environment = {**os.environ, "SYSTEMD_NSPAWN_LOCK": "0"}
+        if network is not None:
+            options += (f"--network-namespace-path={network}",)
+            environment["SYSTEMD_NSPAWN_API_VFS_WRITABLE"] = "network"
         if self._nspawn is None:
             while self._mounts:
                 run("umount", "--recursive", "--lazy", str(self._mounts.pop()))
             self.path("/etc/machine-id").write_text("")
+        if not self._cgroups:
             self._cgroups = _own_cgroups(f"ddhcp-test-{os.getpid()}-{time.monotonic_ns()}")
         with self._log.open("ab") as log:
             self._nspawn = subprocess.Popen(
                 [sys.executable, __file__, "--in-cgroups", *map(str, self._cgroups), "--",
-                 *NSPAWN, f"--directory={self.root}", f"--bind-ro={ROOT}", "systemd.unit=multi-user.target",
-                 *(f"systemd.mask={name}" for name in self._services())],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env={**os.environ, "SYSTEMD_NSPAWN_LOCK": "0"},
+                 *NSPAWN, *options, f"--directory={self.root}", f"--bind-ro={ROOT}",
+                 "systemd.unit=multi-user.target", *(f"systemd.mask={name}" for name in self._services())],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment,
             )  # fmt: skip
         with contextlib.suppress(TimeoutError):
             wait_until(lambda: self._is_up() or self._has_ended(), BOOT_PATIENCE_S, "the boot", BOOT_POLL_S)
@@ -138,8 +151,8 @@ class Machine:
                 os.kill(self._init(), signal.SIGKILL)
             self._nspawn.kill()
             self._nspawn.wait()
-        for directory in self._cgroups:
-            _remove_cgroup(directory)
+        while self._cgroups:
+            _remove_cgroup(self._cgroups.pop())
 
     def close(self) -> None:
         """Stop the machine and remove the overlay."""
@@ -159,7 +172,7 @@ class Machine:
         """List the services enabled on the host, which must not start in the overlay."""
         wanted = {path.name for path in self.path("/etc/systemd/system").glob("*.wants/*")}
         scripts = {f"{path.name}.service" for path in self.path("/etc/init.d").glob("*")}
-        return sorted(name for name in wanted | scripts if not name.startswith("ddhcp@"))
+        return sorted(name for name in wanted | scripts if not name.startswith(self._own_services))
 
 
 def run(*command: str) -> str:

@@ -13,6 +13,11 @@ def command(start: str) -> str:
     return next(line for line in _GUIDE.read_text().splitlines() if line.startswith(start))
 
 
+def block(text: str) -> str:
+    """Return the guide's first block of commands that contains ``text``."""
+    return str(next(each for each in re.findall(r"```sh\n(.*?)```", _GUIDE.read_text(), re.DOTALL) if text in each))
+
+
 def firmware_file() -> str:
     return str(re.findall(r'```toml title="/etc/ddhcp/mesh.toml"\n(.*?)```', _GUIDE.read_text(), re.DOTALL)[0])
 

@@ -33,7 +33,7 @@ examples:
   ddhcp init
   ddhcp init --yes -c eth0 --range 192.168.1.100-192.168.1.199
   ddhcp init -c eth0 -c eth0.20
-  ddhcp init --mesh -c br-client -i bat0        the first node of a mesh
+  ddhcp init --mesh -c anygw -i br-client       the first node of a mesh
   ddhcp init --from /etc/dnsmasq.conf           replace that server
   ddhcp init --from ddhcp.backup                restore a backup
   ddhcp init --domain home.arpa --tls           also later"""
@@ -44,7 +44,7 @@ prints this command."""
 _JOIN_EXAMPLES = """\
 examples:
   ddhcp join 192.168.1.2 TOKEN
-  ddhcp join --mesh -c br-client -i bat0 TOKEN
+  ddhcp join --mesh -c anygw -i br-client TOKEN
   keep the token out of the shell's history and the process list:
     ddhcp join 192.168.1.2                      asks for it
     ddhcp join 192.168.1.2 --token-file FILE"""
