@@ -143,7 +143,7 @@ def test_a_server_joins_with_the_variables_of_the_first(machine: Machine, words:
 
 
 @pytest.mark.parametrize("variable", ["JOIN", "FLAGS", "RANGE"])
-@pytest.mark.parametrize("words", ["{0}", "{0} 10.0.0.3", "{0} {0}", "join 10.0.0.3 {0}", "a --token-file {0}"])
+@pytest.mark.parametrize("words", ["{0}", "{0} 10.0.0.3 a", "{0} {0}", "join 10.0.0.3 {0}", "a --token-file {0}"])
 def test_a_misplaced_token_is_not_logged(machine: Machine, log: Callable[[], str], variable: str, words: str) -> None:
     with pytest.raises(StartError, match=variable) as refusal:
         machine.start(**{variable: words.format(TOKEN)})

@@ -10,6 +10,7 @@ import argparse
 import re
 from typing import NoReturn
 
+from ..console.word_order import AnyOrderParser
 from ..control_protocol import node_table
 from ..control_protocol.client_search import COLUMNS
 from . import alert_commands, client_commands, commands, refused_devices
@@ -22,7 +23,7 @@ MAX_MISTYPED = 100  # characters considered for a suggestion
 _SORT_KEYS = {"vendor": "maker", "connected": "there", "seen": "heard", "expires": "left"}
 
 
-class Parser(argparse.ArgumentParser):
+class Parser(AnyOrderParser):
     """An argument parser that reports errors in one line, without the usage text."""
 
     def error(self, message: str) -> NoReturn:

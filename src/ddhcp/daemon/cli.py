@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from ..console.errors import StartError
+from ..console.word_order import AnyOrderParser
 from ..control_protocol.protocol import LEASE_TIME_OPTION, RUNTIME_DIR_VARIABLE
 from ..core import Pool
 from ..settings import DEFAULT_PATH, Setting, Settings, combine_own, dhcp, load, names, schema
@@ -104,7 +105,7 @@ class Invocation:
         return settings
 
 
-class Parser(argparse.ArgumentParser):
+class Parser(AnyOrderParser):
     """An argument parser with one-line error messages."""
 
     def error(self, message: str) -> NoReturn:

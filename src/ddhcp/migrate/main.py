@@ -20,6 +20,7 @@ from pathlib import Path
 from .. import __version__
 from ..console import output
 from ..console.errors import StartError
+from ..console.word_order import AnyOrderParser
 from ..core import NodeConfig
 from ..daemon.cli import default_store_path
 from ..daemon.core_config import node_config, pool_network
@@ -65,7 +66,7 @@ Exit status: 0 done, 1 the capture shows differences, 2 failed."""
 
 def build_parser() -> argparse.ArgumentParser:
     """Build the command-line parser."""
-    parser = argparse.ArgumentParser(
+    parser = AnyOrderParser(
         prog="ddhcp-import",
         description="Convert the configuration of another DHCP server to a ddhcp.toml, report\n"
         "what differs, and import its leases into the lease store.\n"

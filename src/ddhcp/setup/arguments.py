@@ -158,14 +158,18 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
 
 
 def server_and_token(options: argparse.Namespace, *, is_mesh: bool) -> tuple[str | None, str | None]:
-    """Return the two operands of ``join``. A mesh node may leave out either. Raises :class:`StartError`."""
-    if options.server is None and not is_mesh:
+    """Return the two operands of ``join``, in any order. A mesh node may leave out either. Raises ``StartError``."""
+    server = options.server
+    token = options.token
+    if _is_token(server) and not _is_token(token):
+        server, token = token, server
+    if server is None and not is_mesh:
         raise StartError("name a running server, or add --mesh; `ddhcp init` on the first server prints the command")
-    if is_mesh and options.server is not None and options.token is None:
-        is_token = options.server == "-" or join_token.is_in(options.server.encode(errors="replace"))
-        if is_token:
-            return None, options.server
-    return options.server, options.token
+    return server, token
+
+
+def _is_token(word: str | None) -> bool:
+    return word is not None and (word == "-" or join_token.is_in(word.encode(errors="replace")))
 
 
 def _add_change_over(init: argparse.ArgumentParser) -> None:

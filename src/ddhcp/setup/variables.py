@@ -128,8 +128,8 @@ def _parse(words: Mapping[str, list[str]]) -> argparse.Namespace:
     join = parser.parse_args(["join", *unknown_to_init])
     join.server, join.token = server_and_token(join, is_mesh=options.mesh)
     lacks_token = (join.token or join.token_file) in (None, "-")  # ``join`` would read standard input
-    is_token_first = join.server is not None and join_token.is_in(join.server.encode())
-    if lacks_token or is_token_first:
+    has_two_tokens = join.server is not None and join_token.is_in(join.server.encode())
+    if lacks_token or has_two_tokens:
         raise StartError(_MALFORMED_JOIN)
     token = join_token.encode(join_token.read(join.token, join.token_file))
     vars(options).update(command="join", server=join.server, token=token, token_file=None, timeout=join.timeout)
