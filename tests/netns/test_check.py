@@ -97,7 +97,7 @@ def test_check_finds_what_would_break_failover(site):
     assert not first.json("ddhcpctl leases")["leases"]
 
     first.run("ip link add lab type veth peer name far; ip link set far up; ip link set lab up")
-    first.run("ip address add 192.168.40.1/24 dev lab")
+    first.run("ip address add 192.168.40.1/24 dev lab; echo 1 >/proc/sys/net/ipv4/conf/lab/forwarding")
     add_subnet(first, 'network = "192.168.40.0/24"\nrouters = "192.168.40.1"')
 
     def warned():

@@ -35,6 +35,7 @@ from .control_socket.server import ControlSocket
 from .core_config import for_mesh, network_mismatches, network_warnings
 from .effect_runner import ONLY_RENEWALS, EffectRunner
 from .health.daemon_checks import DaemonState
+from .health.miswiring import wiring_findings
 from .health.status import Health
 from .history.query import History
 from .history.recorder import HistoryRecorder
@@ -188,6 +189,7 @@ class Parts:
         self._addresses = OwnAddresses(lambda: self.links.client_names)
         self.cluster.evidence.addresses = self._addresses.of_machine
         self.cluster.evidence.examine = lambda wanted: tasks.run(partial(_examine, wanted))
+        self.api.health.wiring = lambda: wiring_findings(self.node, self.shared_config.effective.local)
         self.watch(self._addresses.fileno(), lambda now: self._addresses.refresh())
 
         # The shared configuration, and the messages about host names.

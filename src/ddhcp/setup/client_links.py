@@ -7,17 +7,19 @@ from ..settings import Settings, load, schema
 from . import first_policy
 from .host import IPV6_ONLY_REMEDY, Link, candidate_interfaces, read_link
 from .run_state import RunState
+from .wiring_check import check_interfaces, check_role
 
 
 def choose_links(state: RunState, nearby: str | None = None) -> list[Link]:
-    """Return the client interfaces, and check that ``--range`` and ``--router`` are in their networks.
+    """Return the client interfaces, and check their wiring, and that ``--range`` and ``--router`` fit them.
 
     ``nearby``: the interface that reaches the server to join without a router, if there is one.
     """
     options = state.options
-    links = [read_link(name) for name in dict.fromkeys(options.client_interface or ())]
-    if not links:
-        links = [_default_link(state, nearby)]
+    names = list(dict.fromkeys(options.client_interface or [_default_link(state, nearby).interface.name]))
+    check_interfaces(state, names)  # first, since a wrong wiring may be why an interface has no address
+    links = [read_link(name) for name in names]
+    check_role(state, links)
     networks = [link.network for link in links]
     first_policy.require_within(networks, options.range or (), getattr(options, "router", None) or ())
     return links

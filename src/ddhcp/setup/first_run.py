@@ -28,6 +28,7 @@ from .predecessor import Predecessor, find_predecessor
 from .restore import Export, require_no_other_server
 from .run_state import RunState
 from .server_search import confirm_other_servers, served_interfaces
+from .wiring_check import confirm_other_mesh
 
 _HEADER = """\
 # The settings of this server alone. To list all: ddhcp -F FILE --print-config
@@ -62,6 +63,8 @@ class FirstRun:
         policy, has_domain = choose_policy(self._options, self._dialogue, self._state.links, earlier)
         local = self._with_switches(self._local_settings(earlier), has_domain=has_domain)
         settings = self._parse_and_warn(local)
+        if self._options.mesh:
+            confirm_other_mesh(settings[schema.SERVER_INTERFACE], self._dialogue)
         confirm_other_servers(served_interfaces(settings, first_policy.entries_of(policy)), self._dialogue)
         self._install(local, policy, earlier)
 

@@ -126,4 +126,6 @@ def completed(given: Served, link: Link, leased: Sequence[int], dialogue: Dialog
     routers = given.routers or dialogue.ask("Router", ", ".join(map(str, link.routers)), read_routers)
     if not routers:
         dialogue.warn(f"clients in {link.network} get no router. Name one in the dashboard, or: ddhcpctl config edit")
+        if not link.routers:
+            dialogue.say("IP forwarding is off. If this machine is their router, set the sysctl net.ipv4.ip_forward=1.")
     return Served(link.network, ranges, routers)

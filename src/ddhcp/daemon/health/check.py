@@ -120,6 +120,7 @@ class Check:
             *self._findings_of_peers(trials, own),
             *_missing_routers_and_dns(offered),
             *_failing_resolvers(trials),
+            *self._failing_own_resolvers(trials, reports),
         ]
         found += _silent_routers(trials)
         found += self._resolvers_on_one_server(trials, reports, judged)
@@ -178,6 +179,17 @@ class Check:
                     f"{self._name(peer)} has the address {each.address} on {each.interface}, and so has the host "
                     f"{each.mac}. Give one of them another address.",
                 )
+
+    def _failing_own_resolvers(self, trials: Trials, reports: Reports) -> Iterator[Finding]:
+        """Report the mesh nodes whose own resolver fails, while another node's works at the common address."""
+        working = {each.address for trial in trials.values() for each in trial.resolvers if not each.fault}
+        for peer in filter(reports.__contains__, trials):
+            for each in trials[peer].resolvers:
+                if each.fault and each.address in working and each.address in reports[peer].report.identifiers:
+                    text = (
+                        f"The DNS server {each.address} on {self._name(peer)} {each.fault}. Start or repair it there."
+                    )
+                    yield finding("dns-failing", text)
 
     def _resolvers_on_one_server(
         self, trials: Trials, reports: Reports, judged: Mapping[str, Judgement]

@@ -634,6 +634,14 @@ CHECK_FINDINGS: Final = (
         dashboard_page=DashboardPage.SETTINGS,
     ),
     FindingType(
+        "wiring-wrong",
+        "Wrong wiring",
+        "An interface is a port of a bridge, `-c` and `-i` seem swapped, or the clients' router does not forward.",
+        "Correct the interfaces, or switch IP forwarding on.",
+        Impact.WRONG_ANSWERS,
+        page="how-to/setup.md#wrong-wiring",
+    ),
+    FindingType(
         "no-dns-server",
         "No DNS server",
         "The clients of a subnet get no DNS server.",

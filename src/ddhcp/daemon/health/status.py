@@ -62,6 +62,7 @@ class Health:
         self.subnets = SubnetRedundancy(node, cluster)
         self.alerts: AlertSender | None = None
         self.tokens: Callable[[], Tokens] = dict  # of the HTTP server
+        self.wiring: Callable[[], list[Finding]] = list  # examines this machine's interfaces
 
     @cached_property
     def check(self) -> Check:
@@ -76,7 +77,11 @@ class Health:
 
     def _findings_for_check(self) -> list[Finding]:
         warnings = open_directory_warnings(self._host.shared_config.effective.local)
-        return [*self._collect(self._clock())[1], *(finding("directory-writable", text) for text in warnings)]
+        return [
+            *self._collect(self._clock())[1],
+            *self.wiring(),
+            *(finding("directory-writable", text) for text in warnings),
+        ]
 
     def alert_urls(self) -> list[str]:
         """Return the URLs to which alerts are sent. They are secrets."""

@@ -76,7 +76,7 @@ SURVEY = _Survey()
 def detect_network_defaults(interface: Interface) -> Surroundings:
     """Detect the router and DNS servers that clients on ``interface`` can use."""
     addresses = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
-    forwards = _text(Path(FORWARDING.format(interface.name))).strip() == "1"
+    forwards = is_forwarding(interface.name)
     gateway = default_gateway(interface.index)
     is_router = forwards and not gateway  # with a gateway on their own link, clients need not go through this host
     return Surroundings(
@@ -85,6 +85,11 @@ def detect_network_defaults(interface: Interface) -> Surroundings:
         answers_at=tuple(address for address in addresses if is_name_server(address)),
         name_servers=tuple(server for server in name_servers() if _is_usable(server, interface, is_router=is_router)),
     )
+
+
+def is_forwarding(name: str) -> bool:
+    """Return whether this host forwards the IPv4 packets that arrive on an interface."""
+    return _text(Path(FORWARDING.format(name))).strip() == "1"
 
 
 def _is_usable(server: int, interface: Interface, *, is_router: bool) -> bool:

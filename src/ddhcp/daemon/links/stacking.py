@@ -1,7 +1,7 @@
 """Find out what an interface is built on: the ports of a bridge, the parent of a VLAN (rtnetlink(7)).
 
-Both uses concern mesh networks: recognising batman-adv below the server interface, and finding the veth device that
-carries a client bridge's address.
+The uses concern mesh networks: recognising batman-adv below the server interface, finding the veth device that carries
+a client bridge's address, and naming a wrong wiring.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ class _Device:
     index: int
     kind: bytes
     linked: int  # the index of its parent or veth peer; 0 if there is none in this network namespace
+    master: int  # the index of the device whose port it is, or 0
 
 
 def is_on_batman(index: int) -> bool:
@@ -51,6 +52,15 @@ def is_on_batman(index: int) -> bool:
             elif device.kind in _ON_A_PARENT and device.linked:
                 devices += _device(kernel, device.linked)
     return False
+
+
+def master_of(index: int) -> tuple[str, str]:
+    """Return the kind and name of the device that has an interface as its port, or two empty texts. Raises OSError."""
+    with contextlib.closing(NetlinkClient()) as kernel:
+        masters = [each for port in _device(kernel, index) if port.master for each in _device(kernel, port.master)]
+    if not masters:
+        return "", ""
+    return masters[0].kind.rstrip(b"\0").decode(), socket.if_indextoname(masters[0].index)
 
 
 def plugged_into(bridge: int) -> list[str]:
@@ -82,5 +92,6 @@ def _read(answer: list[tuple[int, bytes]]) -> list[_Device]:
         attributes = dict(read_attributes(body, _LINK_INFO.size))
         kind = dict(read_attributes(attributes.get(_IFLA_LINKINFO, b""), 0)).get(_IFLA_INFO_KIND, b"")
         linked = b"" if _IFLA_LINK_NETNSID in attributes else attributes.get(_IFLA_LINK, b"")
-        devices.append(_Device(_LINK_INFO.unpack_from(body)[2], kind, int.from_bytes(linked, sys.byteorder)))
+        master = int.from_bytes(attributes.get(_IFLA_MASTER, b""), sys.byteorder)
+        devices.append(_Device(_LINK_INFO.unpack_from(body)[2], kind, int.from_bytes(linked, sys.byteorder), master))
     return devices

@@ -1,0 +1,25 @@
+"""Report a wrong wiring of this machine in ``check``."""
+
+from __future__ import annotations
+
+from ...core import Node
+from ...core.clients.subnets.network_options import addresses_in
+from ...dhcp.constants import OPT_ROUTER
+from ...settings import Settings, schema
+from ...settings.joining import is_mesh_node
+from ..links.miswiring import forwarding_faults, interface_faults
+from .occurrences import Finding, finding
+
+
+def wiring_findings(node: Node, local: Settings) -> list[Finding]:
+    """Examine the interfaces as they are now."""
+    links = {link.name: link for link in node.client_links()[0]}
+    routed = [
+        view.interface
+        for view in node.client_networks()
+        if OPT_ROUTER in view.options
+        and any(map(links[view.interface].has, addresses_in(view.options[OPT_ROUTER].value)))
+    ]
+    clients = local[schema.CLIENT_INTERFACES]
+    faults = interface_faults(clients, local[schema.SERVER_INTERFACE], is_mesh=is_mesh_node(local))
+    return [finding("wiring-wrong", f"{fault.text}.") for fault in (*faults, *forwarding_faults(routed))]

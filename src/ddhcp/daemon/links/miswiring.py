@@ -1,0 +1,73 @@
+"""Name what is wrong with this machine's interfaces. The set-up asks before it writes a file, and ``check`` later."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from ...console.phrases import listed
+from .host_network import is_forwarding
+from .interfaces import Interface, get_interface
+from .stacking import is_on_batman, master_of
+
+
+class Fault(NamedTuple):
+    """A cause and its remedy. ``is_fatal``: this wiring cannot work."""
+
+    text: str
+    is_fatal: bool = False
+
+
+def interface_faults(client_names: Sequence[str], server_name: str | None, *, is_mesh: bool) -> list[Fault]:
+    """Judge the choice of the client interfaces and the server interface. A missing one is reported elsewhere."""
+    faults: list[Fault] = []
+    with contextlib.suppress(OSError):  # an interface has just gone
+        clients = list(filter(None, map(get_interface, client_names)))
+        server = get_interface(server_name) if server_name and server_name not in client_names else None
+        if server is not None:
+            faults += _port_faults(server, "server interface (-i)", client_names if is_mesh else ())
+        for client in clients:
+            faults += _port_faults(client, "client interface (-c)", ())
+        if is_mesh and server is not None and clients:
+            faults += _swap_faults(clients[0], server)
+    return faults
+
+
+def _port_faults(interface: Interface, role: str, mesh_clients: Sequence[str]) -> Iterator[Fault]:
+    kind, master = master_of(interface.index)
+    subject = f"{interface.name} is a port of"
+    remedy = f"make {master} the {role}"
+    if master in mesh_clients:  # a mesh node needs two interfaces
+        remedy += ", and serve a macvlan on it (-c) that has the nodes' common address, as in how-to/mesh.md"
+    if kind in ("bridge", "bond"):
+        yield Fault(f"{subject} the {kind} {master}, which takes all its packets; {remedy}", is_fatal=True)
+    elif kind == "batadv" and interface.ipv4 is None:  # with an address, the port is meant to be a LAN as well
+        yield Fault(f"{subject} the mesh {master}, and reaches only direct neighbours; {remedy}")
+
+
+def _swap_faults(client: Interface, server: Interface) -> Iterator[Fault]:
+    """Recognise a mesh node's two interfaces in each other's places."""
+    if server.ipv4 is None:  # so it is no client interface
+        return
+    remedy = f"are -c and -i swapped? Then write -c {server.name} -i {client.name}"
+    if client.ipv4 is None:
+        yield Fault(f"{client.name} has no IPv4 address for clients, but {server.name} has one; {remedy}")
+    elif server.parent == client.index:
+        cause = f"{server.name} is built on {client.name}, as the interface with the nodes' common address is"
+        yield Fault(f"{cause}; {remedy}", is_fatal=server.link_local is None)
+    elif is_on_batman(client.index) and not is_on_batman(server.index):
+        yield Fault(f"{client.name} leads into the mesh, and {server.name} does not; {remedy}")
+
+
+def forwarding_faults(routed: Iterable[str]) -> list[Fault]:
+    """Judge the ``routed`` interfaces: those whose clients get this machine as their router."""
+    names = [name for name in dict.fromkeys(routed) if not is_forwarding(name)]
+    if not names:
+        return []
+    return [
+        Fault(
+            f"IP forwarding is off, but the clients on {listed(names)} get this machine as their router, and so reach "
+            "no other network; set the sysctl net.ipv4.ip_forward=1, also at boot"
+        )
+    ]
