@@ -32,8 +32,6 @@ def play(village: Village, kind: type[Node]) -> None:
     printed = {uplink: uplink.operate(command("ddhcp init --mesh"))}
     for node in (middle, far):
         printed[node] = node.operate(join_command(printed[uplink]))
-    for text in printed.values():
-        assert "warning" not in text.lower(), text
 
     _step("Debian's firewall deletes all rules when it starts, reloads or stops")
     uplink.run("systemctl start nftables")
@@ -78,6 +76,8 @@ def play(village: Village, kind: type[Node]) -> None:
     expect_online(devices)
     assert village.stray_frames() == {"server_messages": 0, "foreign_requests": 0, "flooded": 0}
     eventually(lambda: "4 of 4 nodes" in clone.operate("ddhcpctl status"), "the clone's joining")
+    for text in printed.values():
+        assert "warning" not in text.lower(), text
     _step("The end")
 
 

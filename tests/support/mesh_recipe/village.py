@@ -131,7 +131,7 @@ class Node(ABC):
 
     def switch_on(self) -> None:
         self.network = Namespace(self._power, f"node{self.number}")
-        self.network.run("cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 1 >conf/all/rp_filter")
+        self.network.run("ip link set lo up; cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 1 >conf/all/rp_filter")
         self._plug_in("eth1", "mesh", "air", 1)
         self._plug_in("lan0", "lan", f"room{self.number}", 2)
         if self.number == UPLINK_NODE:
