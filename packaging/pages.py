@@ -57,8 +57,8 @@ SETTINGS_INTRODUCTION = (
     "The TOML configuration file read by ddhcp -F PATH. Command-line flags override it. Times are whole "
     'seconds, or text such as "90s", "5m", "12h" or "1d". ddhcp --check-config PATH validates a file.'
 )
-SETTINGS_EXAMPLE = '''server-interface = "bat0"
-client-interfaces = ["br-client"]
+SETTINGS_EXAMPLE = '''server-interface = "br-client"
+client-interfaces = ["anygw"]
 network = "10.0.0.0/16"'''
 
 

@@ -87,13 +87,13 @@ SERVER_INTERFACE = Setting(
     "server-interface", INTERFACE, "server0",
     "Interface for traffic between servers. It needs no IPv4 address and may appear after startup",
     "server0; if that does not exist and `swarm.peers` is set, the first client interface",
-    example="bat0", flags=("-i", "--server-interface"),
+    example="br-client", flags=("-i", "--server-interface"),
     flag_help="interface for traffic between servers; needs no IPv4 address",
 )  # fmt: skip
 CLIENT_INTERFACES = Setting(
     "client-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), ("client0",),
     "Interfaces on which to serve DHCP; for DHCPv4, each needs an IPv4 address. An empty list serves no clients",
-    example=["br-client"], flags=("-c", "--client-interface"), reloadable=True,
+    example=["anygw"], flags=("-c", "--client-interface"), reloadable=True,
     flag_help="serve DHCP on IFACE (DHCPv4 needs an IPv4 address); repeatable",
 )  # fmt: skip
 AUTO_INTERFACES = Setting(
