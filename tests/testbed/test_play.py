@@ -8,6 +8,7 @@ import json
 import os
 import re
 import signal
+import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
@@ -19,6 +20,7 @@ import pytest
 from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.main import main
+from ddhcp.testbed.play.session import ssh_tunnel
 from ddhcp.testbed.waiting import wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -40,6 +42,7 @@ class Player:
                 stdout=output,
                 stderr=output,
                 bufsize=0,
+                env=os.environ | {"SSH_CONNECTION": "192.0.2.7 50000 192.0.2.1 22"},
                 preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # a background job ignores Ctrl-C
             )
 
@@ -57,11 +60,11 @@ class Player:
         return self.type("list", r"(?ms)^town-hall +http.*^  webcam .*?\n")[0]
 
 
-def get(link: re.Match[str], path: str) -> str:
+def get(link: re.Match[str], path: str, host: str = "127.0.0.1", status: int = 200) -> str:
     with closing(http.client.HTTPConnection("127.0.0.1", int(link[1]), timeout=PATIENCE_S)) as connection:
-        connection.request("GET", path, headers={"Authorization": f"Bearer {link[2]}"})
+        connection.request("GET", path, headers={"Authorization": f"Bearer {link[2]}", "Host": host})
         response = connection.getresponse()
-        assert response.status == 200
+        assert response.status == status
         return response.read().decode()
 
 
@@ -74,8 +77,9 @@ def places(link: re.Match[str]) -> dict[tuple[str, str], str]:
 @pytest.fixture
 def player(isolated: None, tmp_path: Path) -> Iterator[Player]:
     files = sorted(Path("/run").rglob("*"))
+    taken = socket.create_server(("127.0.0.1", 8673))  # the port that school prefers
     player = Player(tmp_path / "screen")
-    with player.process:
+    with taken, player.process:
         yield player
         player.process.kill()
     print(player.screen.read_text())
@@ -86,8 +90,11 @@ def player(isolated: None, tmp_path: Path) -> Iterator[Player]:
 @pytest.mark.slow
 def test_a_visit_from_the_link_to_ctrl_c(player: Player) -> None:
     town_hall = player.see(LINK)
+    assert town_hall[1] == "8670"
+    tunnel = player.see(r"ssh -N -L8670:127\.0\.0\.1:8670 .*192\.0\.2\.1\n")[0]
     player.see("leaves nothing behind")
     assert "<title>" in get(town_hall, "/")
+    assert "unknown-host" in get(town_hall, "/api/v1/clients", host="foreign.example:8670", status=421)
 
     def first_leases() -> dict[tuple[str, str], str]:
         found = places(town_hall)
@@ -112,6 +119,7 @@ def test_a_visit_from_the_link_to_ctrl_c(player: Player) -> None:
     player.type("start bakery", "bakery is running")
 
     school = player.type("split", LINK)
+    assert f"-L{school[1]}:" in tunnel
     player.type("ctl harbour config set options.dns-servers=10.0.9.9", "")
     wait_until(lambda: "10.0.9.9" in get(school, "/api/v1/config"), PATIENCE_S, "the edit on the island", 0.5)
     player.listing()  # answered once the edit has stopped waiting for confirmations
@@ -132,10 +140,25 @@ def test_a_visit_from_the_link_to_ctrl_c(player: Player) -> None:
         get(town_hall, "/")
 
 
-def test_a_system_without_namespaces_gets_the_remedy(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize(
+    ("connection", "expected"),
+    [("2001:db8::7 50000 2001:db8::1 2222", "ssh -N -L8670:127.0.0.1:8670 -p 2222 pi@2001:db8::1"), ("", None)],
+)
+def test_the_tunnel_repeats_the_ssh_login(
+    monkeypatch: pytest.MonkeyPatch, connection: str, expected: str | None
 ) -> None:
-    monkeypatch.setattr(kernel, "isolate", mock.Mock(side_effect=OSError(errno.EPERM, "Operation not permitted")))
+    monkeypatch.setenv("SSH_CONNECTION", connection)
+    monkeypatch.setenv("SUDO_USER", "pi")
+    assert ssh_tunnel([8670]) == expected
+
+
+@pytest.mark.parametrize("code", [errno.EPERM, errno.ENOSPC])
+def test_a_system_without_namespaces_gets_the_remedy(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], code: int
+) -> None:
+    monkeypatch.setattr(kernel, "isolate", mock.Mock(side_effect=OSError(code, os.strerror(code))))
     assert main(["play"]) == 1
     (line,) = capsys.readouterr().err.splitlines()
-    assert line.endswith(kernel.namespace_remedy())
+    for part in ("refuses network namespaces", kernel.namespace_remedy(), "sudo", "`make demo`"):
+        assert part in line
+    assert "No space" not in line

@@ -66,7 +66,7 @@ def _simulate(console: Narrator, refusal: OSError) -> int:
     from .simulated_demo import SimulatedDemo  # lazy: the real demo does not need the simulator
 
     console.print(
-        f"This system refuses network namespaces ({refusal.strerror}), so the demo is simulated: "
+        f"This system refuses network namespaces ({kernel.refusal_cause(refusal)}), so the demo is simulated: "
         "ddhcp's real core runs with a simulated network, client and clock.\n"
         f"For real daemons and a real client, {kernel.namespace_remedy()}."
     )

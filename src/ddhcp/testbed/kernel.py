@@ -28,11 +28,12 @@ CAP_NET_ADMIN = 12
 CAP_SYS_ADMIN = 21
 
 _CONTAINER_MARKS = ("/.dockerenv", "/run/.containerenv")
-# The name of a sysctl, the value that refuses user namespaces, and a value that allows them.
+# The name of a sysctl, the value that refuses namespaces, and a value that allows them.
 _NAMESPACE_SWITCHES = (
     ("kernel.apparmor_restrict_unprivileged_userns", 1, 0),  # Ubuntu
     ("kernel.unprivileged_userns_clone", 0, 1),  # Debian
     ("user.max_user_namespaces", 0, 10000),
+    ("user.max_net_namespaces", 0, 10000),
 )
 
 _SIOCETHTOOL = 0x8946
@@ -163,10 +164,15 @@ def isolate() -> None:
         switch.write_text("0")  # the host's firewall rules must not filter these bridges
 
 
+def refusal_cause(error: OSError) -> str:
+    """Say why :func:`isolate` has failed. For unshare(2), ENOSPC means a limit in /proc/sys/user, not a full disk."""
+    return "their number is limited" if error.errno == errno.ENOSPC else str(error.strerror)
+
+
 def namespace_remedy() -> str:
     """After :func:`isolate` has failed, return what would let it succeed on this system."""
     if any(map(os.path.exists, _CONTAINER_MARKS)):
-        return "start the container with `--privileged`"
+        return "start the container with `--privileged`, and run the command as root or with `sudo`"
     for name, refusing, allowing in _NAMESPACE_SWITCHES:
         with contextlib.suppress(OSError):
             if int(Path("/proc/sys", *name.split(".")).read_text()) == refusing:

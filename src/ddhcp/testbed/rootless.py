@@ -84,7 +84,7 @@ def _hold(read_end: int, write_end: int) -> None:
         while True:
             signal.pause()
     except OSError as error:
-        os.write(write_end, str(error).encode())
+        os.write(write_end, kernel.refusal_cause(error).encode())
     finally:
         os._exit(1)
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import shlex
 import signal
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from ..network import TestbedError
 from .devices import Devices
@@ -31,7 +32,10 @@ def run() -> int:
         village.open()
         devices = Devices(len(NODES), village.destinations)
         devices.start()
-        print(f"Devices now come and roam. Open the dashboard of {NODES[0]}:\n\n  {village.link(0)}\n\n{_HELP}")
+        print(f"Devices now come and roam. Open the dashboard of {NODES[0]}:\n\n  {village.link(0)}\n")
+        if tunnel := ssh_tunnel(village.ports):
+            print(f"You are logged in with SSH, so first run this on the machine with your browser:\n\n  {tunnel}\n")
+        print(_HELP)
         for line in _typed_lines():
             try:
                 _execute(shlex.split(line), village, devices)
@@ -39,6 +43,18 @@ def run() -> int:
                 print(error)
     print("\nThe mesh is gone.")
     return 0
+
+
+def ssh_tunnel(ports: Sequence[int]) -> str | None:
+    """Return the command that forwards the dashboards' ports to the user's machine; None outside an SSH login."""
+    match os.environ.get("SSH_CONNECTION", "").split():
+        case [_, _, server, ssh_port]:  # ssh(1): the client's address and port, and then the server's
+            words = ["ssh", "-N", *(f"-L{port}:127.0.0.1:{port}" for port in ports)]
+            if ssh_port != "22":
+                words += ["-p", ssh_port]
+            user = os.environ.get("SUDO_USER") or os.environ.get("USER")
+            return shlex.join([*words, f"{user}@{server}" if user else server])
+    return None
 
 
 def _typed_lines() -> Iterator[str]:

@@ -18,6 +18,7 @@ from ..waiting import wait_until
 
 NODES = ("town-hall", "bakery", "church", "school", "harbour")  # by realm
 ISLAND = (3, 4)  # the realms that a split cuts off
+FIRST_PORT = 8670  # of the dashboards; with fixed ports, an SSH tunnel serves the next visit too
 
 # The links lose no packets, so the nodes need not wait long for each other.
 _ARGUMENTS = ("-N", "10.0.0.0/24", "-b", "2", "-t", "2")
@@ -25,6 +26,13 @@ _ARGUMENTS = ("-N", "10.0.0.0/24", "-b", "2", "-t", "2")
 _SHARED_SETTINGS = ("lease-time=1m", f"options.routers={layout.GATEWAY}", f"options.dns-servers={layout.GATEWAY}")
 _START_TIMEOUT_S = 120.0  # in a fresh clone, each node first compiles its modules
 _POLL_S = 0.2
+
+
+def _listen(preferred_port: int) -> socket.socket:
+    try:
+        return socket.create_server(("127.0.0.1", preferred_port))
+    except OSError:
+        return socket.create_server(("127.0.0.1", 0))
 
 
 class Village:
@@ -35,14 +43,15 @@ class Village:
 
     def __init__(self) -> None:
         # A socket stays in the namespace in which it was made. Threads must wait, since they forbid a user namespace.
-        listeners = [socket.create_server(("127.0.0.1", 0)) for _ in NODES]
+        listeners = [_listen(FIRST_PORT + realm) for realm in range(len(NODES))]
         try:
             kernel.isolate()
         except OSError as error:
             for listener in listeners:
                 listener.close()
             raise TestbedError(
-                f"this system refuses network namespaces ({error.strerror}); {kernel.namespace_remedy()}"
+                f"this system refuses network namespaces ({kernel.refusal_cause(error)}); {kernel.namespace_remedy()}. "
+                "`make demo` works without them."
             ) from None
         self._network = Network()
         self._network.ensure(len(NODES))
@@ -52,7 +61,9 @@ class Village:
         self._token = secrets.token_hex(16)
         self._token_file = self._write_secret("token", f"player {self._token}")  # named, so forms ask for no name
         self._key_file = self._write_secret("key", secrets.token_hex(32))
-        self._ports = [Forwarder(self._http_socket(realm), each).port for realm, each in enumerate(listeners)]
+        self.ports = [
+            Forwarder(self._network.require_realm(realm), each, FIRST_PORT).port for realm, each in enumerate(listeners)
+        ]
         self._nodes: dict[int, Node] = {}
         self._cut_off: Sequence[int] = ()
 
@@ -62,12 +73,9 @@ class Village:
         path.write_text(secret)
         return path
 
-    def _http_socket(self, realm: int) -> Path:
-        return self._network.runtime_directory(realm) / "http.sock"
-
     def link(self, realm: int) -> str:
         """Return the link that signs in to a node's dashboard."""
-        return f"http://127.0.0.1:{self._ports[realm]}/#token={self._token}"
+        return f"http://127.0.0.1:{self.ports[realm]}/#token={self._token}"
 
     def open(self) -> None:
         """Start all nodes, share their settings, and wait until each has addresses. Raises :class:`TestbedError`."""
@@ -88,7 +96,8 @@ class Village:
 
     def _launch(self, realm: int) -> None:
         identity = ("--name", NODES[realm], "--key-file", str(self._key_file))
-        http = ("--http", f"unix:{self._http_socket(realm)}", "--http-token-file", str(self._token_file))
+        # On a UNIX socket the daemon would accept any Host header, so a foreign web page could read the dashboard.
+        http = ("--http", f"127.0.0.1:{FIRST_PORT}", "--http-token-file", str(self._token_file))
         self._nodes[realm] = Node(self._network, realm, (*_ARGUMENTS, *identity, *http))
 
     def _wait(self, realm: int, condition: Callable[[], object]) -> None:
