@@ -19,8 +19,9 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import IO
 
-from playwright.sync_api import sync_playwright
+from playwright.sync_api import Page, sync_playwright
 from rich.console import Console
 from rich.text import Text
 from tests.support.testbed.mesh import Mesh
@@ -71,7 +72,8 @@ ROWS = 34
 TIMEOUT_S = 30
 SETTLE_S = 900  # of everyday traffic, which the charts show
 VISITORS = 24
-ROAMING_S = 45  # until the nodes of the playground differ
+PLAY_TIMEOUT_MS = 180_000
+MARGIN = 14  # pixels below the last box of a picture
 BROWSER_FLAGS = ("--headless", "--no-sandbox", "--disable-gpu", "--no-first-run")
 ARGUMENTS = ("-L", "-t", "2", "-b", "3")
 
@@ -205,7 +207,7 @@ def dashboard(url: str) -> None:
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_FLAGS)
         for name, scheme, width, height, address in (
-            ("dashboard-light", "light", 1280, 790, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
+            ("dashboard-light", "light", 1280, 734, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
             ("dashboard-phone", "light", 390, 844, "devices"),
         ):  # fmt: skip
             context = browser.new_context(viewport={"width": width, "height": height}, color_scheme=scheme)
@@ -219,25 +221,41 @@ def dashboard(url: str) -> None:
                 page.get_by_label("DNS servers").fill("10.0.0.53, 10.0.0.54")
                 page.get_by_role("button", name="Review").click()
             page.wait_for_timeout(4000)  # all data has arrived
-            page.screenshot(path=str(IMAGES / f"{name}.png"))
+            # The footer has the version, so the picture would age with each release.
+            page.locator("footer").evaluate("footer => footer.remove()")
+            shown = page.locator("dialog[open]") if scheme == "dark" else page
+            shown.screenshot(path=str(IMAGES / f"{name}.png"))
             context.close()
         browser.close()
 
 
+def lose_a_node(page: Page, terminal_input: IO[str] | None) -> None:
+    """Let events gather, stop the first node, and wait until the page shows its loss and a roam."""
+    page.set_default_timeout(PLAY_TIMEOUT_MS)
+    page.locator("#latest li").nth(3).wait_for()
+    print("stop bakery", file=terminal_input, flush=True)
+    page.locator("main:has(#problems):has([data-kind=lost]) .trail p").wait_for()
+
+
 def playground() -> None:
-    """Take a screenshot of the Overview that ``network-test play`` links to."""
+    """Take a screenshot of the Overview of ``network-test play``, with a roam and a lost node."""
     command = [str(ROOT / "network-test"), "play"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as mesh:
         try:
             link = next(line.strip() for line in mesh.stdout or () if "#token=" in line)
-            time.sleep(ROAMING_S)
             with sync_playwright() as playwright:
                 browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_FLAGS)
-                page = browser.new_context(viewport={"width": 1280, "height": 804}, color_scheme="light").new_page()
+                page = browser.new_context(
+                    viewport={"width": 1280, "height": 1200}, color_scheme="light", device_scale_factor=1.5
+                ).new_page()
                 page.goto(link)
-                page.locator("#nodes").wait_for()
-                page.locator("#subnets").wait_for()
-                page.screenshot(path=str(IMAGES / "dashboard-mesh.png"))
+                lose_a_node(page, mesh.stdin)
+                bottom = page.locator(".glance").evaluate("box => box.getBoundingClientRect().bottom")
+                page.screenshot(
+                    path=str(IMAGES / "dashboard-mesh.png"),
+                    clip={"x": 0, "y": 0, "width": 1280, "height": bottom + MARGIN},
+                    animations="disabled",
+                )
                 browser.close()
         finally:
             mesh.communicate("quit\n")

@@ -19,7 +19,7 @@ from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.programs import UDHCPC
-from support.browser import PHONE, chromium, device_row, go, press, visit
+from support.browser import PHONE, chromium, device_row, gliding_devices, go, press, visit, watch_glides
 from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -105,22 +105,34 @@ def test_the_pages_follow_the_mesh(site: Site, page: Page) -> None:
     expect(page.locator("main")).to_contain_text("No device has a lease")
     client, address = site.lease()
     expect(device_row(page, address)).to_contain_text("roof")
+    go(page, "")
+    expect(page.locator('.tile:has([aria-label^="roof"]) .device')).to_contain_text(address)
+    watch_glides(page)
     site.do(lambda: site.mesh.clients.roam(client, 1))
     site.do(lambda: site.mesh.clients.renew(client))
+    cellar = page.locator('.tile:has([aria-label^="cellar"])')
+    expect(cellar.locator(".device")).to_contain_text(address)
+    expect(page.locator("#latest p").first).to_have_text(f"roof → cellar, kept {address}")
+    assert any(address in text and "from roof" in text for text in gliding_devices(page))
+    go(page, "devices")
     expect(device_row(page, address)).to_contain_text("cellar")
     go(page, "events")
     expect(page.locator("#events li").filter(has_text="client-moved")).to_have_count(1)
     go(page, "")
     expect(page.locator("#verdict")).to_have_text("Replicated")
-    expect(page.locator("#mesh")).to_have_text("2 of 2 nodes heard.")
+    expect(page.locator("#mesh")).to_have_text("2 of 2 nodes heard")
     expect(page.locator("#subnets .pill")).to_have_text("Mesh")
     page.set_viewport_size(PHONE)
+    page.get_by_role("link", name="Table of nodes").click()
     page.locator("#nodes tr", has_text="cellar").get_by_role("link", name="1 device").click()
     expect(device_row(page, address).get_by_text("at cellar")).to_be_visible()
     go(page, "")
     site.mesh.nodes[1].stop()
     expect(page.locator("#verdict")).to_have_text("Not redundant")
-    expect(page.locator("#mesh")).to_have_text("1 of 2 nodes heard. Missing: cellar.")
+    expect(page.locator("#mesh")).to_have_text("1 of 2 nodes heard")
+    expect(cellar).to_contain_text("missing")
+    expect(page.locator("#latest [data-kind=lost]")).to_contain_text("cellar")
+    expect(page.locator("main :is(.panel, .problem)[data-level=warning]:visible")).to_have_count(1)
     page.get_by_role("link", name="Open the servers").click()
     search = page.get_by_label("Search nodes")
     expect(search).to_be_visible()

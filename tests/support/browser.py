@@ -20,6 +20,14 @@ _NAVIGATE = """hash => new Promise((resolve) => {
   addEventListener("hashchange", () => setTimeout(resolve), { once: true });
   location.hash = hash;
 })"""
+_WATCH_GLIDES = """() => {
+  const { animate } = Element.prototype;
+  window.glides = [];
+  Element.prototype.animate = function (frames, timing) {
+    if (frames.translate) glides.push(this.textContent);
+    return animate.call(this, frames, timing);
+  };
+}"""
 
 
 @contextlib.contextmanager
@@ -106,6 +114,16 @@ def change(page, opener, values=None):
     """Make a change from its button to its notice."""
     review(page, opener, values)
     return confirm(page)
+
+
+def watch_glides(page):
+    """Record the devices that glide in the picture of a mesh. A busy machine could miss the animation itself."""
+    page.evaluate(_WATCH_GLIDES)
+
+
+def gliding_devices(page):
+    """Return the text of each device that has glided since :func:`watch_glides`."""
+    return page.evaluate("glides")
 
 
 def device_row(page, text):

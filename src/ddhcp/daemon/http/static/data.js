@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { shared, useLayoutEffect, useState } from "./view.js";
 
-const EVERY_MS = 6000;
+export const EVERY_MS = 6000;
 const MIN_PAUSE_MS = 400;
 const MAX_PAUSE_MS = 30000;
 const PAUSE_FACTOR = 9; // limits each query to a tenth of the time, however expensive it is

@@ -5,7 +5,7 @@ import { Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, dateAndTime, duration, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, entryRequest, removeEntry } from "../forms.js";
-import { Action, Empty, Facts, Head, Loading, Panel, Pill } from "../parts.js";
+import { Action, Facts, Head, Loading, Panel, Pill } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html } from "../view.js";
 
@@ -151,7 +151,6 @@ function Reservations({ device, version, entries }) {
           </div>
         </div>`)}
       ${device?.is_local && html`<p class="quiet">This server's own file reserves or denies the device; change that there.</p>`}
-      ${!entries.length && !device?.is_local && html`<p class="quiet">None. A reservation gives a device a fixed address, a boot file or options.</p>`}
     <//>`;
 }
 
@@ -177,6 +176,8 @@ export function History({ subject, at = "", title = "History" }) {
   const { history = [], history6 = [], silent = [], kept_s: kept } = loaded.data ?? {};
   const rows = [...history, ...history6].toSorted((a, b) => b.began_at - a.began_at);
   const isOff = kept === 0 || loaded.error?.status === 409;
+  const howToKeep = html`This server keeps no history. Turn it on in the <a href=${href("settings")}>global settings</a>. `;
+  if (isOff && !rows.length && !silent.length) return html`<p id="history" class="quiet small">${howToKeep}</p>`;
   return html`
     <${Panel} id="history" title=${title} tools=${!isOff && html`
       <input type="datetime-local" aria-label="Only leases at this time" min="1971-01-01T00:00" value=${at}
@@ -184,7 +185,7 @@ export function History({ subject, at = "", title = "History" }) {
       ${!isOff && html`<${Loading} ...${loaded} />`}
       <ol class="entries">${rows.slice(0, MAX_PAST).map(PastLease)}</ol>
       <p class="quiet small">
-        ${isOff && html`This server keeps no history. Turn it on in the <a href=${href("settings")}>global settings</a>. `}
+        ${isOff && howToKeep}
         ${kept > 0 && `${rows.length ? "" : "No lease found. "}Leases are kept for ${duration(kept)}. `}
         ${rows.length > MAX_PAST && `Showing ${MAX_PAST} of ${count(rows.length)}; enter a time to narrow it. `}
         ${silent.length > 0 && `No answer from ${plain(shortList(silent))}.`}
@@ -205,8 +206,11 @@ export function Device({ subject, query }) {
   const inHistory = (subject.startsWith("id:") && device?.addresses[0]) || subject; // the history has no client identifiers
   const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
   const [seen, why] = device ? lastSeen(device) : [];
+  const hasReservation = own.data && (own.data.entries.length > 0 || device?.is_local);
   return html`
     <${Head} title=${device ? deviceName(device) : plain(subject)}>
+      ${isIdentified(device) && own.data && !hasReservation && html`
+        <${Action} run=${() => reserve(device)} title="Give the device a fixed address, a boot file or options">Reserve<//>`}
       ${isIdentified(device) && !device.is_local && own.data && html`<${Action} run=${() => setName(device, own.data)}>Set name<//>`}
       ${device?.mac && html`
         <${Action} run=${() => setLabel(device, own.data?.version)}>Label<//>
@@ -218,19 +222,18 @@ export function Device({ subject, query }) {
         <${Panel} id="device" title="Device" tools=${html`<${State} device=${device} />`}>
           <${Facts} rows=${[
             ["Host name", device.hostname && plain(device.hostname)],
-            ["DNS name", names.length ? plain(names.join(", ")) : "none published by this server"],
+            ["DNS name", plain(names.join(", "))],
             ["MAC address", device.mac && (isByClientId(device) ? `${device.mac} (shared with other devices)` : device.mac)],
             ["Client identifier", device.identifier["client-id"]], ["DUID", device.duid],
             ["Vendor", device.maker], ["Last seen", why ?? seen],
           ]} />
           <ul class="entries">${device.leases.map(Lease)}</ul>
         <//>`}
-      ${own.data && (device || own.data.entries.length > 0) && html`<${Reservations} device=${device} ...${own.data} />`}
+      ${hasReservation && html`<${Reservations} device=${device} ...${own.data} />`}
       ${loaded.data && html`
         <${Panel} id="decisions" title="How it is served">
           <ul class="reasons">${because.map((text) => html`<li>${plain(text)}</li>`)}</ul>
-          <h3>Recent decisions of this server</h3>
-          ${recent.length ? html`<ol class="entries small">${recent.map(Decision)}</ol>` : html`<${Empty}>None.<//>`}
+          ${recent.length > 0 && html`<h3>Recent decisions of this server</h3><ol class="entries small">${recent.map(Decision)}</ol>`}
         <//>`}
       <${History} subject=${inHistory} at=${query.at} />
     </div>`;

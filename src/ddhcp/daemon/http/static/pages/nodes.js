@@ -1,4 +1,4 @@
-// The table of a mesh's nodes. The Overview shows its first rows, and the page of the servers all of them.
+// The table of a mesh's nodes.
 
 import { withQuery } from "../api.js";
 import { status, useData } from "../data.js";
@@ -8,10 +8,9 @@ import { Remedy } from "../remedies.js";
 import { href, setQuery } from "../route.js";
 import { html, shared, useLayoutEffect, useState } from "../view.js";
 
-const FIRST_ROWS = 8;
 const PAGE = 100;
 const MAX_ROWS = 1000;
-const COLUMNS = [["Node", "name"], ["State", "state"], ["Devices", "devices"], ["Pool", "pool"], ["Last contact", "seen"]];
+const COLUMNS = [["Node", "name"], ["State", "state"], ["Devices", "devices"], ["Addresses held", "pool"], ["Last contact", "seen"]];
 const LEVELS = { heard: "ok", missing: "warning" };
 
 const counted = shared(null); // the "mesh" object that came with the table on display
@@ -22,17 +21,12 @@ export function useNodeCount(mesh) {
   return mesh && (ofTable ?? mesh);
 }
 
-function percent(share) {
-  if (share === null) return "–";
-  return share > 0 && share < 0.0001 ? "<0.01%" : `${(100 * share).toFixed(2)}%`;
-}
-
 function lastContact({ state, heard_ago_s: ago }) {
   if (state === "this node") return "now";
   return ago === null ? `over ${duration(status.get().data.uptime_s)} ago` : `${duration(ago)} ago`;
 }
 
-function Row({ node, hasDetails }) {
+function Row({ node }) {
   const name = node.name || node.address;
   const details = [node.software, node.name && node.address, node.loss >= 0.005 && `${Math.round(node.loss * 100)}% loss`];
   const devices = node.devices === null ? "–" : html`${count(node.devices)}<span class="narrow"> ${node.devices === 1 ? "device" : "devices"}</span>`;
@@ -40,19 +34,19 @@ function Row({ node, hasDetails }) {
     <tr>
       <td>
         <p class="name">${nodeName(node)}</p>
-        ${hasDetails && html`<p class="quiet small">${plain(details.filter(Boolean).join(" · "))}</p>`}
+        <p class="quiet small">${plain(details.filter(Boolean).join(" · "))}</p>
       </td>
       <td><div class="tools">
         <${Pill} level=${LEVELS[node.state]}>${node.state}<//>
-        ${hasDetails && node.can_retire && html`<${Remedy} command="retire" node=${name} isSmall />`}
+        ${node.can_retire && html`<${Remedy} command="retire" node=${name} isSmall />`}
       </div></td>
       <td>${node.devices ? html`<a href=${href("devices", "", { search: name, sort: "node" })}>${devices}</a>` : devices}</td>
-      <td title=${`${count(node.addresses)} addresses`}>${percent(node.share)}<span class="narrow"> of the pool</span></td>
+      <td title="The node's part of the pool, leased or spare">${node.share === null ? "–" : count(node.addresses)}<span class="narrow"> addresses</span></td>
       <td>${lastContact(node)}</td>
     </tr>`;
 }
 
-function Table({ loaded, query: { sort = "state", descending }, hasDetails }) {
+function Table({ loaded, query: { sort = "state", descending } }) {
   useLayoutEffect(() => {
     counted.set(loaded.data?.mesh);
     return () => counted.set(null);
@@ -62,17 +56,8 @@ function Table({ loaded, query: { sort = "state", descending }, hasDetails }) {
     ${loaded.data?.total > 0 && html`
       <table id="nodes" class="rows nodes">
         <thead><tr><${SortHeadings} columns=${COLUMNS} sort=${sort} descending=${descending} /></tr></thead>
-        <tbody>${loaded.data.nodes.map((node) => html`<${Row} key=${node.address} node=${node} hasDetails=${hasDetails} />`)}</tbody>
+        <tbody>${loaded.data.nodes.map((node) => html`<${Row} key=${node.address} node=${node} />`)}</tbody>
       </table>`}`;
-}
-
-export function FirstNodes({ query }) {
-  const loaded = useData(withQuery("nodes", { sort: query.sort, descending: query.descending, limit: FIRST_ROWS }));
-  const total = loaded.data?.total;
-  return html`
-    <${Panel} title="Nodes" tools=${total > FIRST_ROWS && html`<a href=${href("servers", "", query)}>All ${count(total)}</a>`}>
-      <${Table} loaded=${loaded} query=${query} />
-    <//>`;
 }
 
 export function AllNodes({ query }) {
@@ -87,7 +72,7 @@ export function AllNodes({ query }) {
           value=${search} onInput=${({ target }) => setQuery({ search: target.value })} />
         <span id="total" class="quiet" role="status">${count(total)}</span>
       </div>
-      <${Table} loaded=${loaded} query=${query} hasDetails />
+      <${Table} loaded=${loaded} query=${query} />
       ${total === 0 && html`<${Empty}>No node matches.<//>`}
       ${total > limit && limit < MAX_ROWS && html`<button type="button" onClick=${() => setLimit(limit + PAGE)}>Show more</button>`}
       ${leftOut > 0 && html`<${Empty}>${count(leftOut)} more are not shown.<//>`}

@@ -3,12 +3,12 @@
 import { get, send } from "../api.js";
 import { refresh, status, useData } from "../data.js";
 import { count, dateAndTime, plain, plural, round, shortList } from "../format.js";
+import { Glance } from "../mesh/glance.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
 import { Problem } from "../remedies.js";
 import { href } from "../route.js";
 import { Sparkline } from "../sparkline.js";
-import { html, shared, useEffect } from "../view.js";
-import { FirstNodes, useNodeCount } from "./nodes.js";
+import { html, shared, useEffect, useState } from "../view.js";
 import { leaseCounts } from "./servers.js";
 import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
 
@@ -45,14 +45,10 @@ function CheckResult({ answer: { servers, subnets, findings }, at }) {
   return html`<p id="check-result">Checked ${plural(subnets.length, "subnet")} on ${shortList(names)} at ${dateAndTime(at)}: ${result}.</p>`;
 }
 
-function Problems({ id, title, problems, networks }) {
-  return problems.length > 0 && html`
-    <${Panel} title=${title}>
-      <ul id=${id} class="problems">
-        ${problems.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}
-      </ul>
-    <//>`;
-}
+const ProblemList = ({ id, problems, networks }) => problems.length > 0 && html`
+  <ul id=${id} class="problems">${problems.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}</ul>`;
+
+const Problems = ({ title, ...list }) => list.problems.length > 0 && html`<${Panel} title=${title}><${ProblemList} ...${list} /><//>`;
 
 // The figures come from the status, because the last sample lags behind the list of devices.
 function Charts({ data }) {
@@ -83,15 +79,34 @@ function Charts({ data }) {
     </div>`;
 }
 
-export function Overview({ query }) {
+const Redundancy = ({ failover, stop, children }) => html`
+  <section class="panel verdict" data-level=${failover.level} aria-label="Redundancy">
+    <p id="verdict" role="status">${failover.headline}</p>
+    <p id="verdict-detail" class="quiet">${failover.text}</p>
+    ${stop && html`<p id="stop" class="quiet">This server is ${stop.safe ? "safe" : "not safe"} to stop now. ${plain(stop.reason)}</p>`}
+    ${children}
+  </section>`;
+
+// One node's figures would be mistaken for those of its mesh, and its redundancy would repeat each fault. So both are
+// folded away, unless the node has a failover partner.
+function ThisNode({ data, children }) {
+  const [isOpen, setOpen] = useState(data.redundancy.peers.some((peer) => peer.partner));
+  return html`
+    <details class="panel own" open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
+      <summary>This node: its copies of leases, its load, and whether it is safe to stop</summary>
+      ${children}
+      ${isOpen && html`<${Charts} data=${data} />`}
+    </details>`;
+}
+
+export function Overview() {
   const current = status.use();
   const { isRunning, answer, at, further = [], basis } = check.use();
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
   const silent = { devices: { text: "This server is not responding." }, failover: { headline: "Unknown" } };
-  const { devices = { text: "…" }, failover = {}, stop, mesh } = current.error ? silent : current.data ?? {};
-  const heard = useNodeCount(mesh);
+  const { devices = { text: "…" }, failover = {}, stop } = current.error ? silent : current.data ?? {};
   const problems = current.data?.attention ?? [];
   const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
   const findings = isOutdated ? [] : further;
@@ -99,25 +114,27 @@ export function Overview({ query }) {
     if (isOutdated) runCheck().catch(console.warn);
     else if (further.length && Date.now() / 1000 > at + RECHECK_S) runCheck(check.get()).catch(console.warn);
   }, [current]);
+  const isMesh = Boolean(current.data?.mesh);
+  const service = html`<p id="service" role="status">${plain(devices.text)}</p>`;
+  const replication = problems.length === 0 && html`<p class="quiet small">${failover.text}</p>`;
+  const checked = html`<div role="status">${answer && html`<${CheckResult} answer=${answer} at=${at} />`}</div>`;
   return html`
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
     <//>
-    <section class="panel service" data-level=${devices.level} aria-label="Service">
-      <p id="service" role="status">${plain(devices.text)}</p>
-      ${heard && html`<p id="mesh" role="status" data-level=${heard.missing.length ? "warning" : "ok"}>${plain(heard.text)}</p>`}
-    </section>
-    <section class="panel verdict" data-level=${failover.level} aria-label="Redundancy">
-      <p id="verdict" role="status">${failover.headline}</p>
-      <p id="verdict-detail" class="quiet">${failover.text}</p>
-      ${stop && html`<p id="stop" class="quiet">This server is ${stop.safe ? "safe" : "not safe"} to stop now. ${plain(stop.reason)}</p>`}
-      <div role="status">${answer && html`<${CheckResult} answer=${answer} at=${at} />`}</div>
-    </section>
-    <${Problems} id="problems" title="Needs attention" problems=${problems} networks=${networks} />
-    <${Problems} id="findings" title="Also found by the last check" problems=${findings} networks=${networks} />
-    ${mesh && html`<${FirstNodes} query=${query} />`}
+    ${isMesh ? html`
+      <${Glance} data=${current.data} isOffline=${Boolean(current.error)} verdict=${[service, replication]} level=${devices.level}>
+        <${ProblemList} id="problems" problems=${problems} networks=${networks} />
+        ${checked}
+        <${ProblemList} id="findings" problems=${findings} networks=${networks} />
+      <//>` : html`
+      <section class="panel service" data-level=${devices.level} aria-label="Service">${service}</section>
+      <${Redundancy} failover=${failover} stop=${stop}>${checked}<//>
+      <${Problems} id="problems" title="Needs attention" problems=${problems} networks=${networks} />
+      <${Problems} id="findings" title="Also found by the last check" problems=${findings} networks=${networks} />`}
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
       ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
     <//>
-    ${current.data && html`<${Charts} data=${current.data} />`}`;
+    ${isMesh && html`<${ThisNode} data=${current.data}><${Redundancy} failover=${failover} stop=${stop} /><//>`}
+    ${!isMesh && current.data && html`<${Charts} data=${current.data} />`}`;
 }
