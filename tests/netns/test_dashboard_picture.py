@@ -84,6 +84,8 @@ def browser(cluster):
 def stage(browser, cluster):
     with visit(browser, "about:blank") as page:
         yield Stage(page, cluster)
+        page.goto("about:blank")
+        page.unroute_all(behavior="ignoreErrors")  # of requests that the page has abandoned
 
 
 def test_only_a_later_renewal_moves_a_device(stage):

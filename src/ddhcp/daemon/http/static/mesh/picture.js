@@ -13,8 +13,8 @@ const MAX_NAMED_MISSING = 12; // among counts
 const FRESH_S = 12; // for which a roam stays marked
 const LEGENDS = {
   names: "Each node leases addresses by itself. A device stands where it last renewed its lease.",
-  dots: "Each dot is a device, and a ring is one that has just roamed. Arrow keys move between nodes.",
-  counts: "Each tile is a node, with the number of its devices. Arrow keys move between nodes.",
+  dots: "A dot is a device, and a ring is one that has just roamed. ✕ marks a missing node.",
+  counts: "Each tile is a node, with the number of its devices. ✕ marks a missing node.",
 };
 
 const freshMove = ({ move }) => (move && Date.now() / 1000 - move.noticedAt < FRESH_S ? move : null);
