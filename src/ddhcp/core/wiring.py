@@ -324,6 +324,7 @@ class Components(State):
         )  # fmt: skip
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.other_sizes, self.identity, self.absences, roster, ack_gate, detector,
+            context.authenticator.handshakes,
             balancer, discovery, self.subnet_exchange, self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, while_linked,

@@ -35,7 +35,7 @@ class LegacyAuthenticator(Authenticator):
             former = self._floors[1] if now - self._floor_at < 2.0 else self._sealer.number + 1
             self._floors, self._floor_at = (former, self._sealer.number + 1), now
 
-    def incoming(self, data, source, is_multicast, now, locator=b""):
+    def incoming(self, data, source, is_multicast, now, locator=b"", waited_s=0.0):
         try:
             opened = self._sealer.open(data, source, MULTICAST_GROUP if is_multicast else self._own_address())
         except DecodeError as error:

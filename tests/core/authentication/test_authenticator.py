@@ -41,10 +41,10 @@ class Side:
         self.authenticator.catch_up(now)
         return self.authenticator.wrap_unicast(data, receiver.address)
 
-    def receive(self, sender: Side, data: bytes, now: float = START) -> list[bytes]:
+    def receive(self, sender: Side, data: bytes, now: float = START, waited_s: float = 0.0) -> list[bytes]:
         """Return the messages that are accepted."""
         self.authenticator.catch_up(now)
-        return [message for message, _ in self.authenticator.incoming(data, sender.address, False, now)]
+        return [message for message, _ in self.authenticator.incoming(data, sender.address, False, now, b"", waited_s)]
 
 
 def converse(sender: Side, receiver: Side, now: float = START) -> list[bytes]:
@@ -337,3 +337,60 @@ def test_without_a_key_messages_pass_unchanged() -> None:
 def test_a_datagram_has_at_most_1500_bytes(size: int, count: int) -> None:
     sender, receiver = acquainted()
     assert len(receiver.receive(sender, sender.seal(receiver, data=CLAIM.ljust(size - SEAL_OVERHEAD)))) == count
+
+
+@pytest.mark.parametrize(
+    ("under_way_s", "waited_s", "accepted"), [(5.0, 10.0, [CLAIM]), (5.1, 10.0, []), (0.0, 3600.0, [])]
+)
+def test_a_plausible_wait_in_the_receive_queue_does_not_age_a_message(
+    under_way_s: float, waited_s: float, accepted: list[bytes]
+) -> None:
+    sender, receiver = acquainted()
+    message = sender.seal(receiver)
+    now = START + under_way_s + waited_s
+    assert [receiver.receive(sender, message, now, waited_s) for _ in range(2)] == [accepted, []]
+
+
+@pytest.mark.parametrize(("under_way_s", "is_trusted"), [(3.0, True), (3.1, False)])
+def test_a_response_counts_if_it_has_arrived_in_time(under_way_s: float, is_trusted: bool) -> None:
+    sender = Side(b"a")
+    receiver = Side(b"b")
+    receiver.receive(sender, sender.seal(receiver))
+    sender.receive(receiver, receiver.sent.pop())
+    receiver.receive(sender, sender.seal(receiver), START + 8, 8)  # leads to another challenge
+    receiver.receive(sender, sender.sent.pop(), START + under_way_s + 6, 6)
+    assert receiver.authenticator.is_trusted(sender.address) == is_trusted
+
+
+def challenged_by_many() -> tuple[Side, list[Side]]:
+    """Return a router that has read its peers' challenges too late, and those peers."""
+    router = Side(b"r")
+    peers = [Side(bytes([number])) for number in range(12)]
+    for peer in peers:
+        peer.receive(router, router.seal(peer, START - 4), START - 4)
+        router.receive(peer, peer.sent.pop(), waited_s=4)
+    router.sent.clear()
+    router.locators.clear()
+    return router, peers
+
+
+@pytest.mark.parametrize("is_asked", [False, True])
+def test_a_slow_node_first_authenticates_the_peer_with_which_it_has_a_request(is_asked: bool) -> None:
+    router, peers = challenged_by_many()
+    peer = peers[9]
+    if is_asked:
+        router.receive(peer, peer.seal(router), waited_s=1)
+    else:
+        router.seal(peer)
+    router.authenticator.handshakes.run(START)
+    assert router.locators == [peer.address]
+    assert converse(peer, router) == [CLAIM] * is_asked
+    assert peer.authenticator.is_trusted(router.address)
+
+
+def test_a_slow_node_gives_up_on_silent_peers() -> None:
+    router, peers = challenged_by_many()
+    for second in range(120):
+        router.authenticator.handshakes.run(START + second)
+    assert router.locators.count(peers[9].address) == 3
+    assert not router.authenticator.handshakes.is_busy

@@ -16,8 +16,11 @@ from ...swarm.constants import NODE_ID_SIZE
 from ...swarm.identity import FOR_ALL, IS_CLONE_CHECK, is_enveloped, open_envelope
 from ..compat.capabilities import has_narrow_slots
 from ..events import STALE_AFTER_S, SwarmReceived
+from ..instants import LONG_AGO
 from ..pool import Pool
 from ..state.component import Component
+from ..state.handshake_queue import BEHIND_S
+from ..state.peer_authentication import MAX_WAIT_S
 from ..wiring import Components
 from .extensions import ExtensionDispatcher
 from .pool_migration import PoolMigration
@@ -54,6 +57,8 @@ class PeerDispatcher(Component):
         else:
             context.counters["direct.recv_pkg"] += 1
             context.counters["direct.recv_byte"] += len(event.data)
+        is_behind = BEHIND_S < event.waited_s <= MAX_WAIT_S
+        context.behind_until = now + 2 * event.waited_s if is_behind else LONG_AGO
         data = event.data
         locator = event.source
         is_multicast = event.multicast
@@ -92,7 +97,8 @@ class PeerDispatcher(Component):
             return
         # One datagram can yield no message, or several: replay protection holds messages back until their sender has
         # answered a challenge.
-        for message, is_for_all in context.authenticator.incoming(data, source, is_multicast, now, locator):
+        messages = context.authenticator.incoming(data, source, is_multicast, now, locator, event.waited_s)
+        for message, is_for_all in messages:
             if source != locator or transport.routes:
                 self._components.identity.on_heard(source, message[:NODE_ID_SIZE], locator, now)
             self._on_message(message, source, is_for_all, event.waited_s, now)

@@ -170,11 +170,12 @@ class ExtensionDispatcher:
         """Drop a CHALLENGE without authentication. The authenticator has consumed any proper one."""
         self._context.count("swarm.drop.unsealed-challenge")
 
-    def _on_trusted(self, address: NodeIdentity, locator: bytes, now: float) -> None:
-        """Ask a newly authenticated peer to identify itself (HELLO), as its earlier messages may have been dropped."""
+    def _on_trusted(self, address: NodeIdentity, locator: bytes, has_hello: bool, now: float) -> None:
+        """Ask a newly authenticated peer to identify itself (HELLO), unless that message has been buffered."""
         known = self._components.peers.get(address)
         self._components.identity.on_heard(address, ZERO_ID if known is None else known.node_id, locator, now)
-        self._components.discovery.probe(address)
+        if not has_hello:
+            self._components.discovery.probe(address)
         self._components.configuration_delay.on_authenticated(now)
 
     def _on_redirect(self, message: Redirect, peer: Peer, now: float) -> None:

@@ -89,6 +89,13 @@ class ClaimSync(Component):
         """Send the next request for the peers' block claims if it is due. The server link must be up."""
         if now < self._request_at:
             return
+        if self._context.authenticator.handshakes.is_busy:  # some peers have missed the requests so far
+            self._begin_round(now + RETRY_S)
+            return
+        read_by = min(self._context.behind_until, self._requested_at + ROUND_PAUSE_S)
+        if now < read_by:  # the missing replies may be in the receive queue
+            self._request_at = min(read_by, now + RETRY_S)
+            return
         replies, heard = self._count_replies()
         # No reply at all is no sign of loss: all peers have just started, and have nothing to announce.
         is_incomplete = 0 < replies < heard

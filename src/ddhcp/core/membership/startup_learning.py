@@ -114,6 +114,11 @@ class Learning(Component):
         if self._other_sizes.yields:
             # This node must stay out of the blocks of nodes with another block size. Those may answer no request.
             return False
+        if self._context.authenticator.handshakes.is_busy:
+            # The claims are requested again after the last handshake. That request and its replies are jittered.
+            self._check_at = now + LISTENED_S + 2 * spread_s(self._peers)
+            self._last_counts = (-1, 0)
+            return False
         if self._peers:
             self._met_at = min(self._met_at, now - QUIET_S)  # at some time since the previous check
         before = self._last_counts

@@ -25,6 +25,7 @@ from ..membership.failure_detection import FailureDetector
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import PeerChanged, RecordsStored
+from ..state.peers import Peers
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .channel import WINDOW, Channel, Update
@@ -48,6 +49,7 @@ MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announ
 MIN_PROBE_GAP_S: Final = 1.0  # minimum interval between probes of an unreachable peer that still sends
 HELD_UP_S: Final = 3.0  # after this long without acknowledgement, the status counts a copy as missing
 MAX_CHANNELS: Final = 2048
+FEW_CHANNELS: Final = 32  # beyond these, the channels to departed nodes are closed
 _MAX_NUMBER: Final = 1 << 62  # a higher segment number is corrupt
 
 
@@ -81,9 +83,17 @@ class Channels(Component):
         """Return the lease replication channel to a peer, opening it if necessary."""
         channel = self._channels.get(peer.address)
         if channel is None:
+            if len(self._channels) >= FEW_CHANNELS:
+                self._close_departed(now)
             channel = self._channels[peer.address] = Channel(self._peers.pin(peer.address), self._next_base, now)
             self._schedule(channel, self._soon(peer, now))
         return channel
+
+    def _close_departed(self, now: float) -> None:
+        """Close the channels to silent nodes that share no block with this node, and can have no leases left."""
+        for peer in [channel.peer for channel in self._channels.values() if not channel.peer.has_share]:
+            if peer.heard_at > LONG_AGO and not self.is_watched(peer) and not Peers.is_alive(peer, now):
+                self.close(peer)
 
     def has_room(self) -> bool:
         """Return whether more lease replication channels may be opened, after closing unused ones if necessary."""
@@ -444,6 +454,8 @@ class Channels(Component):
             delay_s = RETRY_DELAYS_S[channel.attempts]
             if not channel.attempts and not context.stopping:
                 delay_s = max(delay_s, min(MAX_FIRST_RETRY_S, 2 * channel.round_trip_s))
+            if not peer.partner_address and not context.stopping:  # the acknowledgement may be in the receive queue
+                delay_s = max(delay_s, min(SLOW_RETRY_S, context.behind_until - channel.sent_at))
             if context.is_slow and context.can_commit and not context.stopping:
                 delay_s = SLOW_RETRY_S
             return channel.sent_at + delay_s

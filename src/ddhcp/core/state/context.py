@@ -131,6 +131,7 @@ class Context:
         self.can_commit = True
         self.is_slow = False
         self.commit_s = 0  # how long a commit takes, while the disk is slow
+        self.behind_until = LONG_AGO  # by then this node has probably read the peers' datagrams that are queued
         self.started_at = 0.0
         self.previous_claims_until = LONG_AGO
         self.absence = Absence()

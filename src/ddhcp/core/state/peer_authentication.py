@@ -6,7 +6,8 @@ a node is an *epoch* with its own sequence numbers, which receivers check agains
 sequence number (the *floor*), so that messages buffered meanwhile can be accepted.
 
 The response also yields the offset between the two monotonic clocks. A message with an old timestamp triggers a new
-challenge, so wall clocks need not agree.
+challenge, so wall clocks need not agree. Ages count up to a datagram's arrival: its wait in this node's receive queue
+is known, and the dispatcher allows for that wait. ``handshake_queue.py`` paces the challenges of a slow node.
 
 A machine that is reverted to a snapshot of its memory repeats sequence numbers, timestamps and nonces. No receiver can
 tell its messages from recorded ones, so a window never moves back. Instead the receiver reports the highest number that
@@ -37,13 +38,19 @@ from ...swarm import (
     is_sealed,
     read_extension,
 )
+from ...swarm.constants import HELLO
 from ..identity.peer import MAX_PEERS
 from ..instants import LONG_AGO
+from .handshake_queue import ANSWER_WITHIN_S, HandshakeQueue
 from .limits import remember
 
 WINDOW = 1024  # anti-replay window; one sequence covers a sender's messages to all peers
 CHALLENGE_INTERVAL_S = 0.5  # one peer is challenged at most this often
-ANSWER_WITHIN_S = 3.0  # timeout for a challenge response, and for the messages buffered until then
+EXPIRING_S: Final = (
+    ANSWER_WITHIN_S - 0.5
+)  # a challenge that has waited this long may expire before its response arrives
+MAX_WAIT_S: Final = 15.0  # a longer wait in the receive queue is not believed: the wall clock may have been set
+UNPACED_PEERS: Final = 4  # so few handshakes overload no node
 FLOOR_S: Final = 1.0  # sequence numbers from the last one or two such intervals are reported as fresh
 FRESH_S = 5.0  # maximum message age, allowing for a slow disk and a busy mesh
 MAX_BUFFERED = 8  # messages buffered per sender during a challenge
@@ -70,7 +77,7 @@ class _Session:
     ``epoch``: its verified epoch, or b"". ``proved_at``: the time of its last valid response.
     ``highest``, ``seen``: the highest accepted sequence number, and a bitmap of the window below it.
     ``ahead_s``: the local clock minus its timestamps. ``nonces``: the outstanding challenges with their times, the
-    latest last; at most one per ``CHALLENGE_INTERVAL_S`` of ``ANSWER_WITHIN_S``.
+    latest last; at most one per ``CHALLENGE_INTERVAL_S``.
     """
 
     epoch: bytes = b""
@@ -116,7 +123,7 @@ class _Session:
         fresh = max(0, min(WINDOW, self.highest - floor))
         self.seen |= _ALL_SEEN >> fresh << fresh  # all numbers below the floor count as seen
 
-    def is_recent(self, stamp: int, now: float) -> bool:
+    def is_recent(self, stamp: int, now: float, waited_s: float) -> bool:
         """Return whether a message's timestamp is fresh and the sender's last proof is still valid.
 
         A fast message also corrects the clock offset. A ``stamp`` of 0 comes from a version without timestamps.
@@ -127,7 +134,7 @@ class _Session:
             return True
         late_s = self._late_s(stamp, now)
         self.ahead_s += min(0.0, late_s)  # a faster message improves the offset estimate
-        return late_s <= FRESH_S
+        return late_s - waited_s <= FRESH_S
 
     def is_early(self, stamp: int, now: float) -> bool:
         """Return whether a message's timestamp shows that the local clock has missed some time."""
@@ -142,7 +149,8 @@ class Authenticator:
     """Authenticates a node's outgoing and incoming peer messages. Without a key ring they pass unchanged.
 
     ``is_mixed``: unauthenticated messages are accepted too. ``write`` encodes a challenge, and ``send`` unicasts a raw
-    datagram. ``on_trusted`` is called when a peer's new epoch has been verified.
+    datagram. ``on_trusted`` is called when a peer's new epoch has been verified, and is told whether
+    a HELLO is among the buffered messages that follow.
     """
 
     def __init__(
@@ -162,8 +170,9 @@ class Authenticator:
         self._write = write
         self._send = send
         self._count = count
-        self.on_trusted: Callable[[NodeIdentity, bytes, float], None] = lambda address, locator, now: None
+        self.on_trusted: Callable[[NodeIdentity, bytes, bool, float], None] = lambda peer, locator, has_hello, now: None
         self._sessions: OrderedDict[NodeIdentity, _Session] = OrderedDict()
+        self.handshakes = HandshakeQueue(self._challenge_queued)
         # The first sequence number sent in the previous and in the present interval of ``FLOOR_S``.
         self._floors = (1, 1)
         self._floor_at = 0.0
@@ -227,6 +236,7 @@ class Authenticator:
         """Return the datagram for a unicast, authenticated unless the peer has no swarm key."""
         if self._sealer is None or self.is_unauthenticated(destination):
             return data
+        self.handshakes.prefer(destination)  # a client may wait for the reply
         return self._sealer.seal(data, self._own_address(), destination)
 
     # --- receiving ------------------------------------------------------------------------------
@@ -236,11 +246,18 @@ class Authenticator:
         return data if self._sealer is None else self._sealer.open(data, source, MULTICAST_GROUP).data
 
     def incoming(
-        self, data: bytes, source: NodeIdentity, is_multicast: bool, now: float, locator: bytes = b""
+        self,
+        data: bytes,
+        source: NodeIdentity,
+        is_multicast: bool,
+        now: float,
+        locator: bytes = b"",
+        waited_s: float = 0.0,
     ) -> list[tuple[bytes, bool]]:
         """Authenticate a peer's datagram. Returns the (message, is_multicast) pairs to handle now, and counts drops.
 
         ``source``: the sender's identity. ``locator``: the address that the datagram came from, if that differs.
+        ``waited_s``: the datagram's time in the receive queue.
         """
         if self._sealer is None:
             return [(data, is_multicast)]
@@ -257,6 +274,10 @@ class Authenticator:
         # The tag is valid. Next the sequence number, which also shows whether either machine was reverted.
         locator = locator or source
         session = self._session(source)
+        if waited_s > MAX_WAIT_S:
+            waited_s = 0.0
+        elif len(self._sessions) > UNPACED_PEERS:
+            self.handshakes.note_wait(waited_s)
         is_known = session.epoch == opened.epoch  # the sender has answered a challenge in this epoch
         has_new_number = is_known and session.accept(opened.number)
         is_repeated = is_known and not has_new_number
@@ -272,14 +293,17 @@ class Authenticator:
             return []
         # Last the age. A message that is late, or of an unknown epoch, waits for a proof.
         session.locator = locator
-        is_recent = is_known and session.is_recent(opened.stamp, now)
+        is_recent = is_known and session.is_recent(opened.stamp, now, waited_s)
         if command_of(opened.data) == CHALLENGE:
-            return self._on_challenge(session, source, opened, is_recent, now)
+            return self._on_challenge(session, source, opened, is_recent, now, waited_s)
         # A proof is renewed after half its lifetime, so that no message has to wait for the next one.
-        if not is_recent or now >= session.proved_at + _lasts_s(opened.stamp) / 2:
+        needs_proof = not is_recent or now >= session.proved_at + _lasts_s(opened.stamp) / 2
+        if needs_proof and self.handshakes.may_challenge(source):
             self._challenge(session, source, now)
         if is_recent:
             return [(opened.data, is_multicast)]
+        if not is_multicast:  # such as a forwarded request, for which a client waits
+            self.handshakes.prefer(source)
         self._buffer(session, _Buffered(opened, is_multicast, now + ANSWER_WITHIN_S))
         return []
 
@@ -328,30 +352,42 @@ class Authenticator:
         if now - session.challenged_at >= CHALLENGE_INTERVAL_S:
             self._send_challenge(Challenge(nonce=self._nonce(session, now), answer=NO_NONCE, floor=0), session, source)
 
+    def _challenge_queued(self, peer: NodeIdentity, now: float) -> None:
+        session = self._sessions.get(peer)
+        if session is not None:
+            self._challenge(session, peer, now)
+
     def _on_challenge(
-        self, session: _Session, source: NodeIdentity, opened: Opened, is_recent: bool, now: float
+        self, session: _Session, source: NodeIdentity, opened: Opened, is_recent: bool, now: float, waited_s: float
     ) -> list[tuple[bytes, bool]]:
         """Handle a peer's authentication challenge or response. An unverified challenger is challenged in return."""
         challenge = _read_challenge(opened.data)
         if challenge is None:
             return []
-        is_proof = now <= session.nonces.get(challenge.answer, -math.inf) + ANSWER_WITHIN_S
+        challenged_at = session.nonces.get(challenge.answer, -math.inf)
+        arrived_at = max(challenged_at, now - waited_s)
+        is_proof = arrived_at <= challenged_at + ANSWER_WITHIN_S
+        if is_proof:
+            self.handshakes.end(source)
         if challenge.nonce != NO_NONCE:  # one message can be a response and a challenge at once
             # If a late response led to a new challenge, two slow nodes would challenge each other without end.
-            is_response = challenge.answer != NO_NONCE
-            nonce = NO_NONCE if is_recent or is_response else self._nonce(session, now)
-            response = Challenge(nonce=nonce, answer=challenge.nonce, floor=self._floors[0])
-            self._send_challenge(response, session, source)
-        return self._on_proof(session, source, opened, challenge.floor, now) if is_proof else []
+            is_last_step = is_recent or challenge.answer != NO_NONCE
+            if waited_s > EXPIRING_S and len(self._sessions) > UNPACED_PEERS:
+                self.handshakes.add(source)
+            elif is_last_step or self.handshakes.may_answer(source, now):
+                nonce = NO_NONCE if is_last_step else self._nonce(session, now)
+                response = Challenge(nonce=nonce, answer=challenge.nonce, floor=self._floors[0])
+                self._send_challenge(response, session, source)
+        return self._on_proof(session, source, opened, challenge.floor, arrived_at, now) if is_proof else []
 
     def _on_proof(
-        self, session: _Session, source: NodeIdentity, opened: Opened, floor: int, now: float
+        self, session: _Session, source: NodeIdentity, opened: Opened, floor: int, arrived_at: float, now: float
     ) -> list[tuple[bytes, bool]]:
         """Accept a peer's valid authentication response, and return the buffered messages that are fresh."""
         is_new = session.epoch != opened.epoch
         session.begin(opened.epoch, opened.number, floor)
         session.proved_at = now
-        session.ahead_s = now - opened.stamp
+        session.ahead_s = arrived_at - opened.stamp
         session.nonces.clear()
         buffered = session.buffered
         session.buffered = []
@@ -361,20 +397,22 @@ class Authenticator:
             for message in buffered
             if message.opened.epoch == opened.epoch
             and message.opened.number >= floor
-            and message.until > now
+            and message.until > arrived_at
             and (not is_new or session.accept(message.opened.number))
         ]
         if len(buffered) > len(accepted):
             self._count("swarm.drop.replayed")
         if is_new:
-            self.on_trusted(source, session.locator, now)
+            has_hello = any(command_of(data) == HELLO for data, _ in accepted)
+            self.on_trusted(source, session.locator, has_hello, now)
         return accepted
 
     def _nonce(self, session: _Session, now: float) -> bytes:
         """Return the nonce with which to challenge a peer. A recent one that is unanswered is used again."""
         assert self._sealer is not None
         if not session.nonces or now - session.challenged_at >= CHALLENGE_INTERVAL_S:
-            session.nonces = {nonce: at for nonce, at in session.nonces.items() if now <= at + ANSWER_WITHIN_S}
+            kept_since = now - ANSWER_WITHIN_S - MAX_WAIT_S  # a timely response may be in the receive queue
+            session.nonces = {nonce: at for nonce, at in session.nonces.items() if at >= kept_since}
             session.nonces[self._sealer.nonce()] = now
             session.challenged_at = now
         return list(session.nonces)[-1]

@@ -12,6 +12,7 @@ from ...core.config import DEFAULT_BLOCK_BITS
 from . import single_events
 from .lived_in import SHORT, lived_in, routers
 from .mesh import Run
+from .slow_router import slow_reboot
 
 SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "lived-in": lived_in,
@@ -25,6 +26,7 @@ SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "lease-b5": partial(single_events.lease, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),
     "later-lease-b5": partial(single_events.later_lease, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),
     "reboot": single_events.reboot,
+    "slow-reboot": slow_reboot,
     "death": single_events.death,
     "wave": single_events.reboot_wave,
     "island": single_events.island,
