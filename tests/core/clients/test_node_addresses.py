@@ -51,6 +51,16 @@ def test_an_address_that_a_node_has_given_up_is_leased_again():
     assert fill(swarm, range(15)) == USABLE
 
 
+@pytest.mark.parametrize("keeper", [0, 1])
+def test_an_address_of_two_nodes_stays_excluded_while_one_has_it(keeper):
+    swarm = claimed(3, SMALL)
+    for node in (keeper, 2):
+        configure(swarm, node, OF_NODE)
+    configure(swarm, 2, ())
+    assert swarm.nodes[0]._context.node_macs.keys() == OF_NODE
+    assert fill(swarm, range(15)).isdisjoint(OF_NODE)
+
+
 @pytest.mark.parametrize("at", [0, 1])
 def test_a_device_moves_off_the_address_of_a_new_node(at):
     swarm = claimed(3)

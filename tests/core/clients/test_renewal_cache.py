@@ -137,9 +137,8 @@ def test_the_cache_is_bounded() -> None:
     cache = RenewalCache()
     message = CachedRenewal(request(), b"key")
     for number in range(MAX_RENEWALS + 10):
-        cache.remember(renewal_of(number), message)
-    cache.remember(renewal_of(10).ljust(MAX_SIZE + 1), message)
+        cache.remember(renewal_of(number), message, 0)
+    cache.remember(renewal_of(10).ljust(MAX_SIZE + 1), message, 0)
     assert len(cache) == MAX_RENEWALS
-    assert cache.find(renewal_of(9)) is None
-    assert cache.find(renewal_of(10)) is message
+    assert cache.find(renewal_of(MAX_RENEWALS + 9)) is message
     assert cache.find(renewal_of(10).ljust(MAX_SIZE + 1)) is None

@@ -210,3 +210,19 @@ def test_with_older_versions_lookups_are_multicast_and_rate_limited():
     for client in range(2, 102):
         swarm.client_sends(0, message(c.DISCOVER, client))
     assert node.statistics()["mcast.send_locate"] <= MULTICAST_BURST < 100
+
+
+def test_a_large_directory_forgets_the_clients_in_free_blocks_only():
+    swarm = settled(4)
+    client = client_of(swarm, 0, 1)
+    address = lease(swarm, 0, client)
+    swarm.run_for(1)
+    visitors = {
+        chaddr(1000 + number): POOL.prefix + number for number in range(4000) if POOL.prefix + number != address
+    }
+    for number in registrars(swarm, client):
+        directory = swarm.nodes[number]._components.directory
+        for visitor, former in visitors.items():
+            directory.register(visitor, former)
+        assert sum(directory.address_of(0, visitor) is not None for visitor in visitors) < 2200
+    assert offered(swarm, 1, client, within_s=0.8) == address

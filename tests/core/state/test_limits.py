@@ -44,12 +44,22 @@ def test_memory_is_bounded() -> None:
     limiter, decisions = RateLimiter(1, 1), Decisions()
     for number in range(max(MAX_BUCKETS, MAX_CLIENTS) + 500):
         key = number.to_bytes(16, "big")
-        limiter.allows(key, number)
-        decisions.note(key, number, "DISCOVER", "offered")
+        limiter.allows(key, 0)
+        decisions.note(key, 0, "DISCOVER", "offered")
     assert len(limiter) == MAX_BUCKETS
     assert len(decisions) == MAX_CLIENTS
     assert decisions.latest(bytes(16)) is None
-    assert decisions.latest(key) == Decision(number, "DISCOVER", "offered", "", 0)
+    assert decisions.latest(key) == Decision(0, "DISCOVER", "offered", "", 0)
+
+
+def test_visitors_that_have_left_do_not_fill_the_tables() -> None:
+    limiter, decisions = RateLimiter(1, 1), Decisions()
+    for minute in range(MAX_CLIENTS):
+        key = minute.to_bytes(16, "big")
+        assert [limiter.allows(key, 60 * minute) for _ in range(2)] == [True, False]
+        decisions.note(key, 60 * minute, "REQUEST", "granted", lease_s=300)
+    assert len(limiter) < MAX_BUCKETS / 10
+    assert len(decisions) <= MAX_CLIENTS / 2
 
 
 def test_the_latest_decisions_are_kept_per_client() -> None:

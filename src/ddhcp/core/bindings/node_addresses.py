@@ -8,6 +8,8 @@ its HELLO. An interface may have its address from this very swarm, and is recogn
 from __future__ import annotations
 
 import math
+from collections import OrderedDict
+from collections.abc import Sequence
 from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
@@ -15,6 +17,7 @@ from ...swarm import Hello, InterfaceAddress
 from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
 from ..state.component import Component, State
+from ..state.limits import sweep
 from .address_space import AddressSpace
 
 # A HELLO can be lost, so a changed list is repeated after these pauses. The last recurs unless the list is empty.
@@ -29,7 +32,8 @@ class NodeAddresses(Component):
         self._discovery = discovery
         self._address_space = address_space
         self.of_machine: tuple[InterfaceAddress, ...] = ()
-        self._of_peers: dict[NodeIdentity, tuple[InterfaceAddress, ...]] = {}  # only of those in the peer table
+        self._of_peers: OrderedDict[NodeIdentity, tuple[InterfaceAddress, ...]] = OrderedDict()
+        self._macs: dict[Address, list[bytes]] = {}  # of the peers' addresses in the ranges; several may have one
         self._advertise_at = math.inf
         self._repeats = 0
 
@@ -42,27 +46,50 @@ class NodeAddresses(Component):
             context.own_addresses = own
             self._advertise_at = now
             self._repeats = 0
-        self._exclude()
+        self._of_peers = OrderedDict(each for each in self._of_peers.items() if self._peers.get(each[0]) is not None)
+        self._macs = {}
+        for addresses in self._of_peers.values():
+            self._add(addresses)
+        self._exclude([*context.node_macs, *self._macs, *(each.address for each in own)])
 
     def on_hello(self, peer: Peer, hello: Hello) -> None:
         """Replace a peer's addresses. They stay excluded while the peer is silent, since it may be running."""
         if not hello.addresses and (hello.blocks or hello.wanted):
             return  # the message may have had no room for them
-        if hello.addresses != self._of_peers.get(peer.address, ()):
-            self._of_peers[peer.address] = hello.addresses
-            self._exclude()
+        before = self._of_peers.get(peer.address, ())
+        if hello.addresses == before:
+            return
+        of_forgotten = sweep(self._of_peers, lambda node, _: self._peers.get(node) is None)
+        ended = [each for addresses in (before, *of_forgotten) for each in addresses]
+        for each in ended:
+            if each.mac in self._macs.get(each.address, []):
+                self._macs[each.address].remove(each.mac)
+                if not self._macs[each.address]:
+                    del self._macs[each.address]
+        self._of_peers[peer.address] = hello.addresses
+        self._add(hello.addresses)
+        self._exclude([each.address for each in self._in_ranges([*ended, *hello.addresses])])
 
-    def _in_ranges(self, addresses: tuple[InterfaceAddress, ...]) -> list[InterfaceAddress]:
+    def _add(self, addresses: Sequence[InterfaceAddress]) -> None:
+        for each in self._in_ranges(addresses):
+            self._macs.setdefault(each.address, []).append(each.mac)
+
+    def _in_ranges(self, addresses: Sequence[InterfaceAddress]) -> list[InterfaceAddress]:
         plan = self._leases.plan
         return [each for each in addresses if each.address in plan.pool and plan.is_dynamic(each.address)]
 
-    def _exclude(self) -> None:
-        self._of_peers = {node: each for node, each in self._of_peers.items() if self._peers.get(node) is not None}
-        of_peers = [each for addresses in self._of_peers.values() for each in self._in_ranges(addresses)]
-        macs: dict[Address, bytes] = {each.address: each.mac for each in of_peers + self._context.own_addresses}
-        for address in [*self._context.node_macs, *macs]:
-            self._address_space.set_in_use(address, address in macs)
-        self._context.node_macs = macs
+    def _exclude(self, addresses: list[Address]) -> None:
+        """Exclude those of these addresses that a node has, and free the others."""
+        node_macs = self._context.node_macs
+        own = {each.address: each.mac for each in self._context.own_addresses}
+        for address in addresses:
+            if address in own:
+                node_macs[address] = own[address]
+            elif address in self._macs:
+                node_macs[address] = self._macs[address][-1]
+            else:
+                node_macs.pop(address, None)
+            self._address_space.set_in_use(address, address in node_macs)
 
     def deadline(self) -> float:
         """Return when to tell the peers this node's addresses, infinity if never."""

@@ -13,10 +13,10 @@ from typing import Final
 from ...dhcp import Message, ReplyTemplate, read_u32
 from ...primitives.identifiers import NO_ADDRESS, Address
 from ..effects import Log, RunHook
-from ..state.limits import remember
+from ..state.limits import remember, sweep
 from .subnets.client_policy import ClientPolicy
 
-MAX_RENEWALS: Final = 4096  # entries, evicted oldest first; about 9 MB
+MAX_RENEWALS: Final = 4096  # entries, about 9 MB; each ends with the lease that it last renewed
 MAX_SIZE: Final = 576  # bytes; longer messages are not cached
 # Offsets in a DHCP message (RFC 2131 2).
 _XID_AT: Final = 4
@@ -41,6 +41,7 @@ class CachedRenewal:
     lease_s: int
     answer: ReplyTemplate | None
     notices: tuple[RunHook, Log] | None
+    used_at: float
 
     def __init__(self, request: Message, key: bytes) -> None:
         self.request = request
@@ -49,6 +50,7 @@ class CachedRenewal:
         self.policy = None
         self.address = NO_ADDRESS
         self.lease_s = 0
+        self.used_at = 0.0
         self.answer = None
         self.notices = None
 
@@ -86,7 +88,9 @@ class RenewalCache:
             return None  # without ciaddr, the message is no renewal, and not worth hashing
         return self._known.get(data[:_XID_AT] + data[_FLAGS_AT:])
 
-    def remember(self, data: bytes, renewal: CachedRenewal) -> None:
+    def remember(self, data: bytes, renewal: CachedRenewal, now: float) -> None:
         """Cache a parsed renewal REQUEST, unless its datagram is too large."""
         if len(data) <= MAX_SIZE:
+            renewal.used_at = now
+            sweep(self._known, lambda _, each: each.used_at + each.lease_s < now)
             remember(self._known, data[:_XID_AT] + data[_FLAGS_AT:], renewal, MAX_RENEWALS)

@@ -105,6 +105,7 @@ class Server(Component):
         if exchange is not None:
             context.tally.requests += 1
             exchange.renewal = renewal
+            renewal.used_at = now
             self._requests.handle(exchange, now)
 
     def _parse_and_dispatch(self, event: DhcpReceived, link: ClientLink, now: float) -> None:
@@ -246,7 +247,7 @@ class Server(Component):
             exchange.renewal = CachedRenewal(request, exchange.key)
         self._requests.handle(exchange, now)
         if exchange.renewal is not None and exchange.renewal.answer is not None:
-            self._renewals.remember(event.data, exchange.renewal)
+            self._renewals.remember(event.data, exchange.renewal, now)
 
     def _needs_write(self, address: Address, now: float) -> bool:
         """Return whether renewing ``address`` now would extend the lease beyond its stored expiry.

@@ -7,7 +7,8 @@ A lease is registered when it is granted. On a lossy link it is registered again
 has just started knows nothing, so the other nodes *refill* it with their leases. A query about an unknown client
 implicitly registers the querying node as that client's server.
 
-Entries are kept by *scope*: a subnet, or a class's ranges in a subnet.
+Entries are kept by *scope*: a subnet, or a class's ranges in a subnet. A registrar is not told when a lease ends. An
+entry ends when its address is registered for another client or, in a large table, when its block is free.
 """
 
 from __future__ import annotations
@@ -25,9 +26,10 @@ from ..effects import Effect, ProlongLease, SaveLease
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
 from ..safeguards import Safeguard
+from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.lease import LEASED, Lease
-from ..state.limits import remember
+from ..state.limits import remember, sweep
 from ..state.peers import Peers
 
 REGISTRARS: Final = 2  # per client
@@ -36,7 +38,9 @@ INFORMED_AFTER: Final = 0.6  # fraction of the lease time after which a new regi
 LOSSY: Final = 20  # a link is lossy if it drops more than one of a peer's periodic announcements in this many
 REFILL_GAP_S: Final = 0.02  # between the batches of leases that are registered with peers that have started
 REFILL_BATCH: Final = 64
-MAX_REGISTERED: Final = 65536  # entries per table, about 10 MB; the oldest are evicted
+MAX_REGISTERED: Final = 65536  # clients, about 20 MB
+KEPT_ANYWAY: Final = 2048  # clients; a block also looks free during a long split, and just after this node's start
+MAX_UNREGISTERED: Final = 2048  # clients that were looked up, and have no lease yet; the oldest is evicted
 
 
 def _is_lossy(peer: Peer) -> bool:
@@ -54,11 +58,12 @@ class ClientDirectory(Component):
         super().__init__(state)
         self._placement = placement
         # By scope and MAC: a client's address, and the first node that queried an unknown client.
-        self._registry: OrderedDict[tuple[ScopeNumber, bytes], Address] = OrderedDict()
+        self._registry: dict[tuple[ScopeNumber, bytes], Address] = {}
         self._first_requesters: OrderedDict[tuple[ScopeNumber, bytes], NodeIdentity] = OrderedDict()
+        self._clients: OrderedDict[Address, tuple[ScopeNumber, bytes]] = OrderedDict()  # the inverse of ``_registry``
         # By leased address and the registrar's incarnation (which changes at a restart): the generation of the lease
-        # that was registered there, and how often it was sent.
-        self._sent: OrderedDict[tuple[Address, bytes], tuple[int, int]] = OrderedDict()
+        # that was registered there, how often it was sent, and the registrar.
+        self._sent: OrderedDict[tuple[Address, bytes], tuple[int, int, NodeIdentity]] = OrderedDict()
         # A refill is one pass over this node's address blocks. Registrars that start during a pass wait for the next.
         self._awaiting_refill: set[NodeIdentity] = set()
         self._being_refilled: set[NodeIdentity] = set()
@@ -100,21 +105,36 @@ class ClientDirectory(Component):
         if not self._context.has(Safeguard.REGISTRARS):
             return requester
         server = self._first_requesters.get((scope, chaddr), requester)
-        remember(self._first_requesters, (scope, chaddr), server, MAX_REGISTERED)
+        remember(self._first_requesters, (scope, chaddr), server, MAX_UNREGISTERED)
         return server
 
     def replan(self) -> None:
         """Re-index the client directory after the scopes have changed."""
         plan = self._leases.plan
-        self._registry = OrderedDict(
-            ((plan.scope_at(address) or HOME_SCOPE, chaddr), address) for (_, chaddr), address in self._registry.items()
-        )
+        self._registry = {
+            (plan.scope_at(address) or HOME_SCOPE, chaddr): address for (_, chaddr), address in self._registry.items()
+        }
+        self._clients = OrderedDict((address, key) for key, address in self._registry.items())
 
     def register(self, chaddr: bytes, address: Address) -> None:
         """Store a client's address in the directory."""
         key = self._leases.plan.scope_at(address) or HOME_SCOPE, chaddr
-        remember(self._registry, key, address, MAX_REGISTERED)
+        if key in self._registry:
+            del self._clients[self._registry.pop(key)]
+        if address in self._clients:
+            del self._registry[self._clients.pop(address)]
+        if len(self._clients) >= KEPT_ANYWAY:
+            for ended in sweep(self._clients, lambda each, _: self._is_in_free_block(each)):
+                del self._registry[ended]
+        if len(self._clients) >= MAX_REGISTERED:
+            del self._registry[self._clients.popitem(False)[1]]
+        self._registry[key] = address
+        self._clients[address] = key
         self._first_requesters.pop(key, None)
+
+    def _is_in_free_block(self, address: Address) -> bool:
+        pool = self._context.pool
+        return address not in pool or self._table.state(pool.index_of(address)) is BlockState.FREE
 
     def note(self, effects: Sequence[Effect], now: float) -> None:
         """Register the leases that these effects grant or renew in the client directory."""
@@ -159,13 +179,26 @@ class ClientDirectory(Component):
         for registrar in self.of(lease.chaddr, now):
             peer = self._peers.get(registrar)
             key = (lease.address, b"" if peer is None else peer.incarnation)
-            sent_generation, count = self._sent.get(key, (generation, 0))
+            sent_generation, count, _ = self._sent.get(key, (generation, 0, registrar))
             if sent_generation != generation or lease.since == now:
                 count = 0  # this is a new binding of the address
             wanted = REGISTRATIONS if peer is not None and _is_lossy(peer) else 1
             if count < wanted:
-                remember(self._sent, key, (generation, count + 1), REGISTRARS * MAX_REGISTERED)
+                sweep(self._sent, self._is_obsolete)
+                remember(self._sent, key, (generation, count + 1, registrar), REGISTRARS * MAX_REGISTERED)
                 self._send(lease, registrar)
+
+    def _is_obsolete(self, key: tuple[Address, bytes], sent: tuple[int, int, NodeIdentity]) -> bool:
+        """Return whether the lease of a sent registration has ended, or the registrar has restarted or is gone."""
+        address, incarnation = key
+        generation, _, registrar = sent
+        lease = self._leases.at(address)
+        if lease is None or lease.state is not LEASED or self._leases.generation(address) != generation:
+            return True
+        peer = self._peers.get(registrar)
+        if peer is None:
+            return registrar != self._context.address
+        return peer.incarnation != incarnation or not peer.has_share
 
     def _send(self, lease: Lease, registrar: NodeIdentity) -> None:
         if registrar == self._context.address:

@@ -11,6 +11,8 @@ from .arrivals import Arrivals
 from .outcomes import Outcomes
 
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
+FEW_CLIENTS: Final = 2048  # beyond these, that client is evicted once it has departed
+DEPARTED_S: Final = 3600.0  # after its last message, or the end of the lease that it got
 KEPT_PER_CLIENT: Final = 8  # decisions; some 150 bytes each, so that all together stay below 6 MB
 MAX_NAME_BYTES: Final = 64
 DISCOVERED_WITHIN_S: Final = 60.0  # a client's REQUEST for an offer follows its DISCOVER within this time
@@ -90,7 +92,7 @@ class Decisions:
         history = latest.get(chaddr)
         if history is None:
             latest[chaddr] = [decision]
-            if len(latest) > MAX_CLIENTS:
+            if len(latest) > MAX_CLIENTS or (len(latest) > FEW_CLIENTS and self._has_oldest_departed(at)):
                 evicted = latest.popitem(False)[0]
                 if evicted in self._names:
                     del self._names[evicted]
@@ -104,6 +106,10 @@ class Decisions:
         history.append(decision)
         if len(history) > KEPT_PER_CLIENT:
             del history[0]
+
+    def _has_oldest_departed(self, now: float) -> bool:
+        last = next(iter(self._latest.values()))[-1]
+        return now > last.at + last.lease_s + DEPARTED_S
 
     def note_scope(self, chaddr: bytes, wanted_in: Address) -> None:
         """Add to a client's latest outcome where it got no address: in the subnet or range of ``wanted_in``."""

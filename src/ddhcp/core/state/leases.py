@@ -43,6 +43,7 @@ from .relation import relation
 from .subnet_leases import SubnetLeases
 
 MAX_FORMER: Final = 16384  # remembered clients whose address has gone to another client; about 2 MB
+MIN_FORMER: Final = 2048  # between the two, the limit is the number of bindings
 SHORTEST_GRANT_S: Final = 10  # a shorter lease would keep the client renewing constantly
 
 
@@ -388,7 +389,7 @@ class LeaseTable(FreeAddresses):
             if lease.identity != identity or lease.chaddr != chaddr:
                 clients.forget(lease)
                 if lease.was_renewed():
-                    remember(self._former, lease.chaddr, None, MAX_FORMER)
+                    self._note_former(lease)
                 if lease.state not in ASSIGNED or not relation(lease, identity, chaddr).is_same_host:
                     lease.hostname = lease.relay_info = b""  # but a host that stays does not repeat them in a renewal
                 lease.identity = identity
@@ -427,10 +428,14 @@ class LeaseTable(FreeAddresses):
             self.forget(former)
             self._displaced[address] = former
             if former.was_renewed():
-                remember(self._former, former.chaddr, None, MAX_FORMER)
+                self._note_former(former)
             if relation(former, identity, chaddr).owns:
                 hostname = hostname or former.hostname
         return self.bind(address, identity, chaddr, OFFERED, expires_at, hostname)
+
+    def _note_former(self, lease: Lease) -> None:
+        bindings = self.offered_count + self.leased_count + self.replica_count
+        remember(self._former, lease.chaddr, None, min(MAX_FORMER, max(MIN_FORMER, bindings)))
 
     def withdraw_offer(self, offer: Lease) -> None:
         """Free an offered address, and restore the record of its last client."""

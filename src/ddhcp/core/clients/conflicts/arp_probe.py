@@ -20,13 +20,14 @@ from ...policy import Probe
 from ...safeguards import Safeguard
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED
-from ...state.limits import remember
+from ...state.limits import remember, sweep
 from ...state.timers import Timers
 from ..exchange import Exchange
 from .probe_sender import ProbeSender
 from .proxy_arp import ProxyArpDetector
 
 MAX_PROBES: Final = 8192  # concurrent probes; beyond that, addresses are offered unprobed
+FEW_RESULTS: Final = 512  # beyond these, the outdated ones are dropped
 FRESH_S: Final = 10.0  # how long a result is valid
 # An access point holds broadcasts until its next DTIM beacon, commonly for up to 0.3 s. An address is not offered
 # sooner than this after a probe in the form of RFC 5227.
@@ -186,12 +187,19 @@ class ArpProbes(Component):
         # An ARP cache may answer an ordinary request in the name of a client that has left; see _ask_last_client().
         has_left = former is not None and former.state not in ASSIGNED
         if former is not None and has_left and not is_idle and self.can_recheck(scope):  # the request is ordinary
+            sweep(self._last_clients, self._has_no_record)
             remember(self._last_clients, address, former.chaddr, MAX_PROBES)
         elif address in self._last_clients:
             del self._last_clients[address]
         for link in links:
             self.sender.add(link, address, is_idle=is_idle)
         return len(links)
+
+    def _has_no_record(self, address: Address, _: bytes) -> bool:
+        return self._leases.at(address) is None and address not in self._in_progress
+
+    def _drop_outdated(self, now: float) -> None:
+        sweep(self._results, lambda _, result: now - result[0] > FRESH_S)
 
     def _send(self, now: float) -> None:
         """Send the queued probes that the rate limit allows. A timeout starts once a probe has left on all links."""
@@ -205,6 +213,8 @@ class ArpProbes(Component):
 
     def note(self, address: Address, responder: bytes, now: float) -> None:
         """Cache which device uses ``address``, as the result of a conflict probe."""
+        if len(self._results) > FEW_RESULTS:
+            self._drop_outdated(now)
         remember(self._results, address, (now, responder), MAX_PROBES)
 
     def forget(self, address: Address) -> None:
