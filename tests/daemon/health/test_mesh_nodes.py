@@ -103,6 +103,14 @@ def test_the_table_counts_a_roamed_device_where_it_is_and_sorts_and_filters(conf
     assert mesh.hosts[0].ask("subnets")["subnets"][0]["redundancy"]["mesh"]
 
 
+def test_a_list_that_is_cut_short_keeps_the_missing_nodes():
+    mesh = Mesh()
+    mesh.kill_mill()
+    mesh.swarm.run_for(1200)
+    answer = mesh.hosts[0].ask("peers", limit=2)
+    assert ([row["presence"] for row in answer["peers"]], answer["left_out"]) == (["heard", "missing"], 2)
+
+
 def test_the_node_that_renews_a_roamed_device_lists_that_renewal():
     mesh = Mesh()
     address = lease(mesh.swarm, MILL, 1)

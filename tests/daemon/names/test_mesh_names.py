@@ -35,6 +35,7 @@ class Mesh(VirtualSwarm):
         self.directory = directory
         self.publishers = range(publishers)
         self.exchanges, self.services, self.present = {}, {}, {}
+        self.sleeping = {}  # the devices that answer no probe, with the offset of their renewals
         self.is_lost = lambda node, memo: False
         self.on_memo = self._receive
         self.run_for(10)
@@ -55,7 +56,7 @@ class Mesh(VirtualSwarm):
             node, leases, lambda memo: self.feed(number, memo), lambda: True
         )
         exchange.presence.check = lambda query, now: messages.Presence(
-            query.address, query.mac, now, query.address in self.present and self.present[query.address][0] == number
+            query.address, query.mac, now, self.is_awake_at(query.address, number)
         )
         self.services.pop(number, None)
         if number in self.publishers:
@@ -63,6 +64,9 @@ class Mesh(VirtualSwarm):
             self.services[number] = NameService(
                 config, node, exchange, store=None, request_queue=INLINE, log=None, clock=lambda: self.now
             )
+
+    def is_awake_at(self, address, node):
+        return address in self.present and self.present[address][0] == node and address not in self.sleeping
 
     def join(self, node, client, name):
         address = lease(self, node, client)
@@ -81,8 +85,9 @@ class Mesh(VirtualSwarm):
         """Let time pass, and return the number of messages about names."""
         self.memos.clear()
         for _ in range(int(seconds / STEP_S)):
-            for address in self.present if self.now % (LEASE_S / 2) < STEP_S else ():
-                self.renew(address)
+            for address in self.present:
+                if (self.now + self.sleeping.get(address, 0)) % (LEASE_S / 2) < STEP_S:
+                    self.renew(address)
             for number in self.exchanges.keys() - self.stopped:
                 self.exchanges[number].notices.run(self.now)
                 if number in self.services:
@@ -248,3 +253,25 @@ def test_a_name_that_a_replica_drops_stays_only_if_its_owner_confirms_it(is_owne
     if not is_owner_alive:
         del listed[b"owner"]
     assert [names_of_owner(), names_of_owner()] == [["phone"], ["phone"] * is_owner_alive]
+
+
+def with_sleeping_phones(make_mesh, count, phones):
+    """Return a mesh whose phones share three names, renew at different times, and answer no probe."""
+    mesh = make_mesh(count)
+    for number in range(phones):
+        mesh.sleeping[mesh.join(number % count, 20 + number, f"phone{number % 3}")] = LEASE_S / 2 * number / phones
+    mesh.live(300)
+    return mesh
+
+
+@pytest.mark.slow
+def test_sleeping_namesakes_cost_a_node_few_messages_and_block_no_other_name(make_mesh):
+    mesh = with_sleeping_phones(make_mesh, 6, 24)
+    first, second = mesh.devices[5], mesh.join(4, 9, "pc5")
+    mesh.live(30)
+    assert mesh.live(300) / 6 / 5 < 18, "messages of a node in a minute"
+    assert (mesh.names(first), mesh.names(second)) == ({"pc5"}, {None})
+    mesh.renew(first)
+    del mesh.present[first]
+    mesh.live(0.9 * LEASE_S)
+    assert (mesh.names(first), mesh.names(second)) == ({None}, {"pc5"})

@@ -8,7 +8,7 @@ import pytest
 from ddhcp.daemon.host_names import HostNames
 from ddhcp.daemon.names import collector
 from ddhcp.daemon.names.exchange import NameExchange
-from ddhcp.daemon.names.first_use import KEEP_ABSENT_S, SPARE_LINES, FirstUseTimes
+from ddhcp.daemon.names.first_use import KEEP_ABSENT_S, KEPT_ABSENT, SPARE_LINES, FirstUseTimes
 from ddhcp.daemon.names.leases import LocalLeases
 from ddhcp.dhcp6 import constants as c
 from support.dhcp6 import Lan6
@@ -54,6 +54,19 @@ def test_an_absence_counts_across_restarts_until_the_device_returns(path: Path, 
         times = restarted(times, path)
     times.forget_departed((), KEEP_ABSENT_S)
     assert restarted(times, path).record(*PRINTER, LATER_MS) == (FIRST_MS if has_visited else LATER_MS)
+
+
+def test_a_crowd_of_visitors_is_forgotten_before_a_resident_on_holiday(path: Path) -> None:
+    times = FirstUseTimes()
+    times.record(*PRINTER, FIRST_MS)
+    for number in range(5 * KEPT_ABSENT):
+        now_s = FIRST_MS // 1000 + 7 * 86400 + 60 * number
+        times.record(f"phone-{number}", (f"{number:012x}", ""), 1000 * now_s)
+        if times.is_crowded(0):
+            times.forget_departed((), now_s)
+    times = restarted(times, path)
+    assert len(times) <= 2 * KEPT_ABSENT
+    assert times.record(*PRINTER, LATER_MS) == FIRST_MS
 
 
 def test_a_line_that_was_cut_off_gives_no_seniority(path: Path) -> None:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -> replies.Peers:
-    """Return up to ``limit`` peers, the most recently heard first."""
+    """Return up to ``limit`` peers, the most recently heard first. Missing nodes are the last to be left out."""
     inspect = node.inspect
     peers = inspect.peers(now)
     mesh = MeshNodes(node, peers, cluster, now)
@@ -24,7 +24,8 @@ def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -
     missing = {peer.address for peer in mesh.missing}
     blocks = inspect.blocks_by_peer()
     rows = []
-    for peer in reversed(peers[-limit:]):
+    listed = {peer.address for peer in sorted(peers, key=lambda peer: peer.address in missing)[-limit:]}
+    for peer in reversed([each for each in peers if each.address in listed]):
         row = peer_row(peer, inspect.locator(peer.address))
         row["blocks"] = blocks[peer.address]
         if peer.state == "up" and cluster.is_silent(peer, now):

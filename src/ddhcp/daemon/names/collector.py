@@ -6,7 +6,7 @@ The names thread calls :meth:`NameCollector.update` repeatedly. Each call does w
 * A *scan* reads all local leases, since the copies of other nodes' leases change without notice.
 * It merges the peers' *rankings*: their winners of the names that several clients want ("contested" names).
 * A *presence query* asks whether the holder of a contested name is still on the network.
-* A *sweep* forgets the clients that left long ago.
+* A *sweep* forgets the clients that left long ago, and the surplus of those that left since.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from ...primitives.identifiers import NodeIdentity
 from ..api.request_queue import Busy
 from ..runtime.files import read_text
 from .directory import Directory, reserved_addresses
+from .disputes import Disputes
 from .domains import Domains
 from .exchange import NameExchange
 from .first_use import FirstUseTimes
@@ -45,7 +46,6 @@ MAX_QUERIES = 16  # about the presence of clients, per update
 QUERY_RETRY_S = 1.5  # while there is no recent result
 QUERY_INTERVAL_S = 30.0  # once there is a recent result; another node's query may have led to a newer one
 UNANSWERED_QUERIES = 8  # after this many, as with an older peer, only ``QUERY_INTERVAL_S`` applies
-DISAGREEMENT_S = 45.0  # after a peer had other winners, for which this node repeats all presence queries itself
 FIRST_SWEEP_S = 3600.0  # by then the peers have reported their leases, and the clock is set
 SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
 ETC_HOSTS = Path("/etc/hosts")
@@ -93,7 +93,6 @@ class NameCollector:
         self.presences: deque[Presence] = deque(maxlen=MAX_QUEUED_RANKINGS)
         self.rankings: list[Ranking] = []
         self.default_domain = default_domain
-        self.disagreed_at = -math.inf  # when a peer last had other winners; set by the event loop
         self._node = node
         self._exchange = exchange
         self._leases = exchange.leases
@@ -103,11 +102,13 @@ class NameCollector:
         self._directory = Directory()
         self._table = NameTable(self._first_use)
         self._asked: dict[int, _Asked] = {}  # by address
+        self._disputes = Disputes()
         self.awaits_presence = False  # some holder of a contested name has never been probed
         # The peers and the first leases for the next scan, if the event loop has read them ahead; see ``begin_scan``.
         self._prefetched: deque[tuple[list[PeerView], list[Page]]] = deque(maxlen=1)
         self._scan_at = self._save_at = 0.0
-        self._sweep_at: float | None = None
+        self._first_sweep_at = math.inf
+        self._swept_at = -math.inf
         self._configure(node.config)
 
     def update(self, now: float) -> dict[int, Name | None]:
@@ -122,12 +123,13 @@ class NameCollector:
         if has_loop_begun_scan or now + SCAN_AHEAD_S > self._scan_at:
             self._scan(now)
         self._apply_lease_changes(now, wall_offset)
-        for _ in range(len(self.peer_rankings)):
-            self._table.merge(self.peer_rankings.popleft())
+        peers_winners = [each for _ in range(len(self.peer_rankings)) for each in self.peer_rankings.popleft()]
+        self._table.merge(peers_winners)
         for _ in range(len(self.presences)):
             self._table.note_presence(self.presences.popleft())
         changes = self._table.resolve()
         self.rankings = self._table.rankings()
+        self._disputes.compare(self.rankings, peers_winners, self._asked, now)
         with contextlib.suppress(Busy, Empty):  # the event loop is overloaded; ``changes`` must still be returned
             self._ask_presence(now)
         self._sweep_if_due(now, wall_offset)
@@ -149,10 +151,10 @@ class NameCollector:
                 self._table.put(lease, self.domains.of_lease(lease), now, wall_offset)
 
     def _sweep_if_due(self, now: float, wall_offset: float) -> None:
-        if self._sweep_at is None:
-            self._sweep_at = now + FIRST_SWEEP_S
-        elif now >= self._sweep_at:
-            self._sweep_at = now + SWEEP_INTERVAL_S
+        self._first_sweep_at = min(self._first_sweep_at, now + FIRST_SWEEP_S)
+        is_due = now >= self._swept_at + SWEEP_INTERVAL_S or self._table.has_many_departed
+        if is_due and now >= self._first_sweep_at:
+            self._swept_at = now
             self._table.forget_departed(int(now + wall_offset))
 
     @property
@@ -213,8 +215,6 @@ class NameCollector:
         self._asked = {query.address: self._asked.get(query.address, _NEVER_ASKED) for query, _ in queries}
         due: list[tuple[_Asked, PresenceQuery]] = []
         for query, result in queries:
-            if result is not None and self._is_watched_by_peer(query.address, now):
-                continue
             asked = self._asked[query.address]
             has_recent_result = result is not None and result.probed_at >= query.since
             if has_recent_result:
@@ -224,14 +224,16 @@ class NameCollector:
             if now >= asked.at + pause_s:
                 due.append((asked, query))
         due.sort(key=lambda entry: entry[0].at)
+        watched = {query.address for query, result in queries if result and self._is_watched_by_peer(query.address)}
+        watched -= self._disputes.take((query.address for _, query in due if query.address in watched), now)
+        due = [(asked, query) for asked, query in due if query.address not in watched]
         for asked, query in due[:MAX_QUERIES]:
             self._asked[query.address] = _Asked(now, asked.unanswered + 1)
             self._on_loop(partial(self._exchange.ask_presence, query, self._directory.reporter(query.address), now))
 
-    def _is_watched_by_peer(self, address: int, now: float) -> bool:
+    def _is_watched_by_peer(self, address: int) -> bool:
         """Return whether the node that lists a lease repeats the presence query, and passes a new winner on."""
-        publishes_names = self._directory.reporter(address) in self._exchange.notices.readers
-        return publishes_names and now >= self.disagreed_at + DISAGREEMENT_S
+        return self._directory.reporter(address) in self._exchange.notices.readers
 
     def begin_scan(self, now: float) -> None:
         """Read the first leases for the next scan, if that scan is due soon.

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import OrderedDict
-from collections.abc import Container, Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from ...store import stored_files
@@ -19,6 +19,7 @@ from ..runtime.files import append_text
 MAX_HOLDERS = 200_000  # entries; the least recently seen is evicted first
 MAX_PER_MAC = 8  # a client that keeps changing its name evicts only its own entries
 KEEP_ABSENT_S = 30 * 86400  # a device gets its name back after a holiday
+KEPT_ABSENT = 1000  # entries, or as many as are present; each takes about 1 kB
 SPARE_LINES = 1000  # obsolete lines that the file may have, besides one for every two entries
 _MODE = 0o600
 _HEADING = re.compile(r"# (?:absent since ([0-9]{1,19})|present)")
@@ -92,9 +93,14 @@ class FirstUseTimes:
         if len(self._entries) > MAX_HOLDERS:
             self._forget(*next(iter(self._entries)))
 
-    def forget_departed(self, present: Container[_Key], now_s: int) -> None:
+    def is_crowded(self, present: int) -> bool:
+        """Return whether so many entries are absent that :meth:`forget_departed` is worth its time."""
+        return len(self) - present > 2 * max(KEPT_ABSENT, present)
+
+    def forget_departed(self, present: Collection[_Key], now_s: int) -> None:
         """Mark the entries that are not in ``present`` as absent, and forget them after ``KEEP_ABSENT_S``.
 
+        Of too many, those stay whose clients had their names longest, so visitors displace no resident.
         ``now_s`` is Unix time.
         """
         for key in [each for each in self._entries if each not in present]:
@@ -104,10 +110,18 @@ class FirstUseTimes:
             elif now_s - self._absent_since_s[key] >= KEEP_ABSENT_S:
                 self._forget(*key)
                 self._needs_rewrite = True
+        for key in sorted(self._absent_since_s, key=self._used_s)[: -max(KEPT_ABSENT, len(present))]:
+            self._forget(*key)
+            self._needs_rewrite = True
         # A forgotten entry may have shared its identifier with another interface of the same machine.
         for (label, _), (client, first_ms) in self._entries.items():
             if client:
                 self._by_client.setdefault((label, client), first_ms)
+
+    def _used_s(self, key: _Key) -> float:
+        """Return for how long an absent client had its name."""
+        _, first_ms = self._entries[key]
+        return self._absent_since_s[key] - first_ms / 1000
 
     def save(self, path: Path) -> None:
         """Bring the file up to date, by appending if possible. Raises OSError."""

@@ -346,8 +346,7 @@ class NameService:
             self._poller.note(source, message, self._clock())
             return
         if isinstance(message, Winners):
-            if self._contests.receive(source, message, self._collector.rankings):
-                self._collector.disagreed_at = self._clock()
+            self._contests.receive(source, message, self._collector.rankings)
         elif isinstance(message, Presence):
             self._collector.presences.append(message)
         elif isinstance(message, list):  # a peer's winners of contested names

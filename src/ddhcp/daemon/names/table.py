@@ -200,6 +200,11 @@ class NameTable:
         self._dirty_labels.add(label)
         self._removed.add(address)
 
+    @property
+    def has_many_departed(self) -> bool:
+        """Whether :meth:`forget_departed` is due because of the memory that departed clients take."""
+        return self._first_use.is_crowded(len(self._candidates))
+
     def forget_departed(self, now_s: int) -> None:
         """Forget the first-use times of clients that have long been without a lease. ``now_s`` is Unix time."""
         present = {(each.lease.label, each.lease.mac.hex()) for each in self._candidates.values()}
