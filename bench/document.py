@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import sys
-import textwrap
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
@@ -27,16 +26,15 @@ from bench.scenarios import (
     SINGLE,
     Scenario,
 )
+from bench.sections import FURTHER_RESULTS, MARK, paragraph, replace_section, table
 from bench.statistics import Spread, ratios, spread
 from ddhcp.sim.evaluation.comparison_table import Row, replace_rows
 
-PAGES = (ROOT / "docs/explanation/performance.md", ROOT / "bench/RESULTS.md", ROOT / "README.md")
+PAGES = (ROOT / "docs/explanation/performance.md", FURTHER_RESULTS, ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
-MARK, END = "<!-- measured: {} -->", "<!-- end -->"
 UNDECIDED = "rounds disagree"
 SLOWER = "slower"
 NOT_MEASURED = "not measured"
-_WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
 _FULL = [each for each in _DHCP if not each.is_brief]
 _WRITTEN = [each for each in _DHCP if each.writes_renewals]
@@ -50,13 +48,8 @@ def fill(text: str, results: Results) -> str:
     if MARK.format("headlines") in text:
         text = replace_rows(text, _headline_rows(results))
     for name, make in SECTIONS.items():
-        mark = MARK.format(name)
-        if mark not in text:
-            continue
-        before, rest = text.split(mark, 1)
-        if END not in rest:
-            raise ValueError(f"{mark} has no {END}")
-        text = f"{before}{mark}\n\n{make(results)}\n\n{END}{rest.split(END, 1)[1]}"
+        if MARK.format(name) in text:
+            text = replace_section(text, name, make(results))
     return text
 
 
@@ -64,14 +57,6 @@ def report(results: Results) -> str:
     """Return the pages' sections and the figures that only help tuning, for the terminal."""
     sections = [make(results) for make in SECTIONS.values()]
     return "\n\n".join([*sections, _waiting(results), _errors(results, results["runs"])]).strip()
-
-
-def _table(heads: Sequence[str], lines: Iterable[Sequence[str]]) -> str:
-    return "\n".join(f"| {' | '.join(line)} |" for line in (heads, ["---"] * len(heads), *lines))
-
-
-def _paragraph(text: str) -> str:
-    return textwrap.fill(text, _WIDTH, break_on_hyphens=False)
 
 
 def _values(results: Results, key: str, *path: str) -> list[float | None]:
@@ -133,7 +118,7 @@ def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
 def _comparisons(results: Results, scenarios: Sequence[Scenario], phase: str) -> str:
     rival = PROGRAM_TITLES[scenarios[0].rival]
     heads = ["", "ddhcp /s", f"{rival} /s", "ratio (range)", "ddhcp is", f"CPU µs each, ddhcp / {rival}"]
-    return _table(heads, (_comparison(results, scenario, phase) for scenario in scenarios))
+    return table(heads, (_comparison(results, scenario, phase) for scenario in scenarios))
 
 
 def _written_renewals(results: Results) -> str:
@@ -147,14 +132,14 @@ def _bursts(results: Results) -> str:
         return [each.title, *(" / ".join(_both(results, each, *path)) for path in figures)]
 
     heads = ["ddhcp / Kea", "slowest of 200 at once, ms", "ramp-up: new clients /s"]
-    return _table(heads, map(row, _FULL))
+    return table(heads, map(row, _FULL))
 
 
 def _first_clients(results: Results) -> str:
     def row(each: Scenario) -> list[str]:
         return [each.title, *_both(results, each, "first", "slowest_ms")]
 
-    return _table(["the first client after a start", "ddhcp, ms", "Kea, ms"], map(row, (RELAYED, IPV6)))
+    return table(["the first client after a start", "ddhcp, ms", "Kea, ms"], map(row, (RELAYED, IPV6)))
 
 
 def _waiting(results: Results) -> str:
@@ -167,7 +152,7 @@ def _waiting(results: Results) -> str:
         "burst_ms": "slowest of 200 at once", "ramp_ms": "servers idle during a ramp-up",
     }  # fmt: skip
     rows = ([title, *(_median(results, "waiting", name, x) for x in cases)] for name, title in titles.items())
-    return _table(["simulated, ms", *cases.values()], rows)
+    return table(["simulated, ms", *cases.values()], rows)
 
 
 def _conditions(results: Results) -> str:
@@ -205,7 +190,7 @@ def _total(results: Results, key: str, figure: str) -> float:
 def _machine(results: Results) -> str:
     """Describe the machine and the conditions, with any errors but those of the other servers."""
     own_jobs = [key for key in results["runs"] if DDHCP in key or " " not in key]  # a comparison is "SCENARIO PROGRAM"
-    return _paragraph(f"{describe(results['machine'])} {_conditions(results)} {_errors(results, own_jobs)}")
+    return paragraph(f"{describe(results['machine'])} {_conditions(results)} {_errors(results, own_jobs)}")
 
 
 def _variants(results: Results) -> str:
@@ -225,7 +210,7 @@ def _variants(results: Results) -> str:
         ]
 
     heads = ["new clients /s", "ratio to Kea", "CPU µs each", "written renewals /s", "ratio to Kea"]
-    return _table(["one server", *heads, "slowest of a burst, ms"], map(row, (DDHCP, *SINGLE.variants)))
+    return table(["one server", *heads, "slowest of a burst, ms"], map(row, (DDHCP, *SINGLE.variants)))
 
 
 def _others(results: Results) -> str:
@@ -234,7 +219,7 @@ def _others(results: Results) -> str:
         [PROGRAM_TITLES[program], *(_median(results, f"{SINGLE.name} {program}", *path) for path in figures)]
         for program in SINGLE.others
     )
-    return _table(["one server, one run", "new clients /s", "written renewals /s", "slowest of a burst, ms"], rows)
+    return table(["one server, one run", "new clients /s", "written renewals /s", "slowest of a burst, ms"], rows)
 
 
 def _management(results: Results) -> str:
@@ -254,7 +239,7 @@ def _management(results: Results) -> str:
         [title, *(_median(results, "management", name, x, form="{:.2f}") for x in ("seconds", "cpu_s"))]
         for name, title in titles.items()
     )
-    return _table([f"{leases} leases, {hosts} reservations", "seconds", "CPU seconds of both daemons"], rows)
+    return table([f"{leases} leases, {hosts} reservations", "seconds", "CPU seconds of both daemons"], rows)
 
 
 def _pauses(results: Results) -> str:
@@ -271,7 +256,7 @@ def _pauses(results: Results) -> str:
         [title, *(_median(results, "pauses", family, name, form="{:.2f}") for family in ("ipv4", "ipv6"))]
         for name, title in titles.items()
     )
-    return _table([f"{subnets} subnets, {hosts} reservations", "longest pause, s", "with IPv6, s"], rows)
+    return table([f"{subnets} subnets, {hosts} reservations", "longest pause, s", "with IPv6, s"], rows)
 
 
 def _memory_mb(results: Results, case: str) -> str:
@@ -285,7 +270,7 @@ def _memory(results: Results) -> str:
         ["with `--http`", _memory_mb(results, "small_http"), _memory_mb(results, "http")],
     ]
     lease_bytes = _median(results, f"{SINGLE.name} {DDHCP}", "memory", "lease_bytes")
-    return f"{_table(['', 'small', 'large'], rows)}\n\nEach lease adds {lease_bytes} bytes, caches included."
+    return f"{table(['', 'small', 'large'], rows)}\n\nEach lease adds {lease_bytes} bytes, caches included."
 
 
 def _details(results: Results) -> str:
@@ -310,7 +295,7 @@ def _details(results: Results) -> str:
             f"{figure('mesh', 'node_cpu_ms')} ms of CPU time and sends {figure('mesh', 'node_packets')} packets"
         ),
     }
-    return _table(["case", "result"], rows.items())
+    return table(["case", "result"], rows.items())
 
 
 def _has_lower_rate(results: Results, scenario: Scenario, phase: str) -> bool:
@@ -349,12 +334,13 @@ def _headline_rows(results: Results) -> list[Row]:
             ours = f"{_median(results, f'{scenario.name} {PURE}', phase, figure)} pure, {ours}"
         if figure == "per_s" and UNDECIDED in verdict(_ratio(results, scenario, phase)):
             ours += _UNSURE
-        return Row(title, ours, kea=kea)
+        return Row(title, ours, kea)
 
     return [
         row("one server: new clients a second", SINGLE, "acquire"),
         row("one server: written renewals a second", SINGLE, "renew"),
         row("one server: slowest of 200 clients at once, ms", SINGLE, "burst", "slowest_ms"),
+        row("one server: new relayed clients a second", RELAYED, "acquire"),
         row("one server: new DHCPv6 clients a second", IPV6, "acquire"),
         row("a pair: new clients a second", PAIR, "acquire"),
     ]
@@ -364,7 +350,7 @@ def _headlines(results: Results) -> str:
     """Return the note on the README's rows beside Kea."""
     machine = results["machine"]
     sentences = [
-        f"The other rows are [measurements](docs/explanation/performance.md) of ddhcp {machine['version']}",
+        f"These are [measurements](docs/explanation/performance.md) of ddhcp {machine['version']}",
         f"and Kea {machine['kea']} on {machine['cores']} cores.",
         "ddhcp probes each IPv4 address and syncs each lease to disk, while Kea does neither.",
         _where_kea_leads(results),
@@ -372,7 +358,7 @@ def _headlines(results: Results) -> str:
     ]
     if any(_UNSURE in row.ddhcp for row in _headline_rows(results)):
         sentences.append(f"{_UNSURE} means that ddhcp won some runs, and Kea others.")
-    return _paragraph(" ".join(filter(None, sentences)))
+    return paragraph(" ".join(filter(None, sentences)))
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {

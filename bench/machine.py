@@ -19,17 +19,22 @@ _SYNC_SAMPLES = 200
 _KERNEL_THREAD = 0x00200000  # PF_KTHREAD, among the flags in /proc/PID/stat
 
 
-def machine(directory: Path) -> dict[str, object]:
-    """Return the hardware and software details of this machine, and the sync latency of ``directory``."""
+def processor() -> str:
+    """Return the model of this machine's processor."""
     with open("/proc/cpuinfo") as information:
         models = [line.split(":", 1)[1].strip() for line in information if line.startswith("model name")]
+    return models[0] if models else platform.machine()
+
+
+def machine(directory: Path) -> dict[str, object]:
+    """Return the hardware and software details of this machine, and the sync latency of ``directory``."""
     with open("/proc/meminfo") as information:
         memory_kb = int(information.readline().split()[1])
     return {
         "version": __version__,
         "is_compiled": is_compiled(),
         "kea": kea.version(),
-        "processor": models[0] if models else platform.machine(),
+        "processor": processor(),
         "cores": os.cpu_count(),
         "memory_mb": memory_kb // 1024,
         "kernel": platform.release(),

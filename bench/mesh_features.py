@@ -25,6 +25,7 @@ from bench.mesh_tap import MeshTap
 from bench.network import PREFIX6, dual_stack_realms
 from bench.servers import ADDRESS
 from bench.swarm import NODE, Swarm
+from bench.wakeups import DAY_S, disk_bytes, writes
 from ddhcp.core.config import DEFAULT_LEASE_TIME_S, DEFAULT_SPARE_LEASES
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
@@ -32,6 +33,7 @@ from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 DEVICES_PER_NODE = 5
 STEP_S = 0.5
 RETRY_S = 10.0
+WRITTEN = "MB written per node and day"
 ALERT_URL = "http://127.0.0.1:9/"  # in each node's own namespace, where nothing listens
 SETTINGS = f"""
 network = "{ADDRESS.network.network_address}/17"
@@ -127,17 +129,20 @@ def measure(nodes: int, has_features: bool, seconds: float, directory: Path) -> 
         swarm.start_all(DEFAULT_SPARE_LEASES)
         tap = MeshTap(nodes)
         with closing(Devices(nodes)) as devices:
-            devices.live(1.2 * seconds, tap)
+            devices.live(1.2 * min(seconds, DEFAULT_LEASE_TIME_S), tap)
             tap.take()
             changes = devices.changes()
             cpu_s = swarm.cpu_s()
+            written = {pid: writes(pid) for pid in swarm.pids()}
             devices.live(seconds, tap)
             traffic, _ = tap.take()
+            size = sum(disk_bytes(writes(pid) - before) for pid, before in written.items())
             files = [set(path.read_text().splitlines()[1:]) for path in directory.glob("*.hosts")]
             return {
                 "leases": devices.leases(),
                 **{f"DHCPv4 {reason}": count for reason, count in (devices.changes() - changes).items()},
                 "names in all hosts files": len(set.intersection(*files)) if len(files) == nodes else 0,
+                WRITTEN: size / 1e6 / nodes / seconds * DAY_S,
                 "CPU ms per node and second": 1000 * (swarm.cpu_s() - cpu_s) / nodes / seconds,
                 **{f"{name} a second": value for name, value in traffic.figures(seconds).items()},
             }

@@ -40,7 +40,7 @@ class Scenario:
 SINGLE = Scenario(
     "single", "one server", writes_renewals=True, variants=(UNPROBED, PURE, KEA_SYNCED), others=(ISC, DNSMASQ, CEILING)
 )
-PAIR = Scenario("pair", "a pair", 2, writes_renewals=True)
+PAIR = Scenario("pair", "a pair", 2, writes_renewals=True, variants=(PURE,))
 UNWRITTEN = Scenario("unwritten", "one server", is_brief=True)
 UNWRITTEN_PAIR = Scenario("unwritten-pair", "a pair", 2, is_brief=True)
 RELAYED = Scenario("relayed", "one server, relayed", is_relayed=True, times_first_client=True)

@@ -148,6 +148,10 @@ class Swarm:
         except (CtlError, ValueError, OSError):
             return {}
 
+    def pids(self) -> list[int]:
+        """Return the process IDs of the daemons."""
+        return [node.pid for node in self._nodes]
+
     def cpu_s(self) -> float:
         """Return the total CPU seconds of all nodes."""
         return self._stopped_cpu_s + sum(process_cpu_s(node.pid) or 0.0 for node in self._nodes)

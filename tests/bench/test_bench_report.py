@@ -68,30 +68,30 @@ def test_rivals_alternate_and_every_row_comes_before_the_second_round(monkeypatc
 
 
 def test_a_failing_row_is_given_up_and_the_others_fill_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    machine = Machine(monkeypatch, pair_kea=[JobError("no offer")] * 9)
-    done = machine.measure(["pair", "dns"], 9, 155.0)
-    assert (done.count("pair kea"), done.count("dns ddhcp"), done.count("dns dnsmasq"), machine.now) == (3, 4, 4, 140)
-    [line] = shortcomings(machine.results, rows(["pair", "dns"]))
-    assert line == "pair ddhcp: 0 of 3 rounds; 3 runs failed, and 0 were on a busy machine"
+    machine = Machine(monkeypatch, ipv6_kea=[JobError("no offer")] * 9)
+    done = machine.measure(["ipv6", "dns"], 9, 155.0)
+    assert (done.count("ipv6 kea"), done.count("dns ddhcp"), done.count("dns dnsmasq"), machine.now) == (3, 4, 4, 140)
+    [line] = shortcomings(machine.results, rows(["ipv6", "dns"]))
+    assert line == "ipv6 ddhcp: 0 of 3 rounds; 3 runs failed, and 0 were on a busy machine"
 
 
 def test_a_disturbed_round_is_repeated_before_any_spare_round(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = Machine(monkeypatch, dns_dnsmasq=[0.5, 0.0, 0.2], roam=[0.9])
-    done = machine.measure(["pair", "dns", "roam"], 9, 185.0)
-    assert (done.count("pair kea"), done.count("dns ddhcp"), done.count("roam")) == (3, 5, 2)
-    assert shortcomings(machine.results, rows(["pair", "dns", "roam"])) == []
+    done = machine.measure(["ipv6", "dns", "roam"], 9, 185.0)
+    assert (done.count("ipv6 kea"), done.count("dns ddhcp"), done.count("roam")) == (3, 5, 2)
+    assert shortcomings(machine.results, rows(["ipv6", "dns", "roam"])) == []
 
 
 def test_the_slow_parts_are_left_out_only_after_a_round_that_counts(monkeypatch: pytest.MonkeyPatch) -> None:
-    machine = Machine(monkeypatch, pair_kea=[0.5])
-    machine.measure(["pair"], 3, 1e6)
+    machine = Machine(monkeypatch, ipv6_kea=[0.5])
+    machine.measure(["ipv6"], 3, 1e6)
     assert machine.repeats == [False] * 4 + [True] * 4
 
 
 def test_an_interrupted_round_does_not_shift_the_later_ones(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = Machine(monkeypatch)
-    machine.results["runs"]["pair ddhcp"] = [{"other_load": 0.0}]
-    machine.measure(["pair"], 3, 1e6)
+    machine.results["runs"]["ipv6 ddhcp"] = [{"other_load": 0.0}]
+    machine.measure(["ipv6"], 3, 1e6)
     assert [len(runs) for runs in machine.results["runs"].values()] == [4, 4]
 
 

@@ -7,9 +7,10 @@ import re
 from typing import Any
 
 import pytest
-from bench.document import END, MARK, PAGES, SECTIONS, fill, main, report
+from bench.document import PAGES, SECTIONS, fill, main, report
 from bench.rounds import rows
 from bench.scenarios import PURE
+from bench.sections import END, MARK
 
 README = PAGES[-1].read_text()
 PAGE = f"{MARK.format('machine')} old {END}\n{README}"
@@ -93,9 +94,10 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     status, page = write(found)
     assert status == 0
     assert "of ddhcp 0.5.0 and Kea 3.0.4 on 2 cores" in page
-    assert "| one server: new clients a second | 300 pure, 2,000 compiled | | 1,000 |" in page
-    assert "at once, ms | 250 pure, 250 compiled | | 4 |" in page
-    assert "DHCPv6 clients a second | 500 compiled | | 1,000 |" in page
+    assert "| one server: new clients a second | 300 pure, 2,000 compiled | 1,000 |" in page
+    assert "| a pair: new clients a second | 2,000 pure, 2,000 compiled | 1,000 |" in page
+    assert "at once, ms | 250 pure, 250 compiled | 4 |" in page
+    assert "DHCPv6 clients a second | 500 compiled | 1,000 |" in page
     assert "\N{DAGGER}" not in page
     assert "A single Kea server is faster at DHCPv6. In the first seconds of a rush, a single Kea" in page
     assert "pair is faster" not in page
@@ -192,7 +194,7 @@ def test_the_benchmark_rewrites_every_row_of_the_comparison_but_those_of_the_mes
     filled = fill(README, complete())
     kept = [row for row in figures if row in filled]
     assert kept
-    assert kept == [row for row in figures if row.startswith("| mesh:")]
+    assert kept == [row for row in figures if row in README.partition(MARK.format("mesh"))[0]]
 
 
 def test_a_renamed_row_is_an_error() -> None:
@@ -208,4 +210,4 @@ def test_a_mark_without_an_end_is_an_error() -> None:
 def test_the_pages_have_one_place_for_every_section() -> None:
     text = "".join(page.read_text() for page in PAGES)
     assert all(text.count(MARK.format(name)) == 1 for name in SECTIONS)
-    assert text.count(END) == len([*SECTIONS, "mesh"])  # the evaluation writes the last one
+    assert text.count(END) == len([*SECTIONS, "mesh", "mesh sizes", "visitors", "mesh writes"])  # by other commands

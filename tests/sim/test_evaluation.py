@@ -91,7 +91,10 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
         run = replace(classic.run, kind="ours", seed=seed)
         results.append(replace(classic, run=run, figures=classic.figures | {"duplicates": duplicates}))
     published = (Path(__file__).parents[2] / "README.md").read_text()
-    readme = fill_readme(re.sub(rf"\| mesh: .*? \||{MARK}", r"\g<0> outdated", published), results)
+    readme = fill_readme(
+        re.sub(rf"\| (addresses given|renumbered|waits|multicasts|bytes) .*? \||{MARK}", r"\g<0> outdated", published),
+        results,
+    )
     row = "addresses given to two devices | 0 (700) |"
     assert row in page(results, [])
     assert row in readme
@@ -99,6 +102,11 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
     assert "median of 3 runs" in " ".join(readme.split())
     assert re.findall(r"\| one server.*", readme) == re.findall(r"\| one server.*", published)
     assert readme.endswith(published.partition(END)[2])
+
+
+def test_every_mesh_of_ddhcp_alone_has_a_key() -> None:
+    grid = Grid(lived_in_nodes=2, sizes=[2], losses=[0.0], kinds=["ours", "mixed"], seeds=[1], clients=2)
+    assert {(run.kind, run.has_key) for _, run in grid.cells()} == {("ours", True), ("mixed", False)}
 
 
 @pytest.mark.parametrize(("among_40", "among_1000"), [(140, 3020), (20, 20)])

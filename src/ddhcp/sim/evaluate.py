@@ -12,7 +12,7 @@ from pathlib import Path
 
 from .evaluation.campaigns import campaign_lines, mixed_lines
 from .evaluation.document import fill_readme, page
-from .evaluation.measurement import Grid, Measurement, measure, select
+from .evaluation.measurement import KEYED, Grid, Measurement, measure, select
 from .evaluation.mesh import CLIENTS_PER_NODE, KINDS, Run
 from .evaluation.plots import plot_all
 from .memory import LARGE_NODES, use_large_pages
@@ -67,13 +67,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _belongs(result: Measurement, options: argparse.Namespace) -> bool:
-    """Return whether a stored result was measured with the present ``--clients`` and ``--nodes``.
+    """Return whether a stored result was measured with the present ``--clients`` and ``--nodes``, and a key.
 
-    The tables do not show these two parameters, so other results must be left out. ``--nodes`` applies only to the
+    The tables do not show these parameters, so other results must be left out. ``--nodes`` applies only to the
     lived-in mesh.
     """
     is_other_mesh = result.scenario in ("lived-in", "routers") and result.run.nodes != options.nodes
-    return result.run.clients == options.clients and not is_other_mesh
+    lacks_key = result.run.kind == KEYED and not result.run.has_key
+    return result.run.clients == options.clients and not is_other_mesh and not lacks_key
 
 
 def _write(results: list[Measurement], campaigns: list[str], docs: Path) -> None:

@@ -1,4 +1,4 @@
-"""Update the README's comparison, whose rows come partly from the evaluation and partly from the benchmark.
+"""Update the README's two comparisons: that of meshes from the evaluation, and that of speed from the benchmark.
 
 A marker between rows would end the Markdown table, so a row is found by its title.
 """
@@ -10,12 +10,11 @@ from typing import NamedTuple
 
 
 class Row(NamedTuple):
-    """The cells of one row. A cell stays empty if its server was not measured."""
+    """The cells of one row."""
 
     title: str
     ddhcp: str
-    classic: str = ""
-    kea: str = ""
+    rival: str
 
 
 def replace_rows(text: str, rows: Iterable[Row]) -> str:

@@ -71,12 +71,12 @@ _PAGE = """\
 [Simulated](simulator.md) meshes of ddhcp {version}, of classic nodes, and of half of each ("mixed"). Classic nodes are
 a model of the C daemon; the others run the daemon's core, without management messages.
 `make evaluation` writes this page, and no figure depends on the machine. `bench/RESULTS.md` has the counts of
-real daemons.
+real daemons, and larger simulated meshes.
 
 Nodes are diskless, and have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), leases of 300 s and {clients}
 devices each. The pool is the power of two nearest to four times the devices and spare leases. Traffic is that between
 all nodes, in Ethernet frames. A multicast counts once, although every radio repeats it. Cells give the median of
-{seeds}, and in brackets the worst, if that differs. No fault was mended with these seeds.
+{seeds}, and in brackets the worst, if that differs. Meshes of ddhcp alone have a key, as after `ddhcp init --mesh`.
 
 ## A lived-in mesh
 
@@ -90,8 +90,7 @@ all nodes, in Ethernet frames. A multicast counts once, although every radio rep
 A wait lasts from connecting, or from losing the address, until the ACK. A device that was off until its lease ended
 does not count as renumbered. Loss strikes multicasts and unicasts alike. The second and third row count the avoidable
 duplicates. The others arose across a split, in a block that was unused or that a reboot made look unused.
-Only the column "routers" has a key. There each node also sets its clock forward, by an hour or by 200 days, 10 to 30
-minutes after a boot.
+In the column "routers", each node sets its clock forward, by an hour or by 200 days, 10 to 30 minutes after a boot.
 
 {lived_in}
 
@@ -114,7 +113,7 @@ No packet is lost.
 ## Where ddhcp's bytes go
 
 These are means for the smallest mesh and loss. Classic nodes neither replicate leases (SYNC) nor keep a directory of
-roaming devices (LOOKUP, LOCATE, FOUND). Two copies of a lease and their acknowledgements take about 900 bytes.
+roaming devices (LOOKUP, LOCATE, FOUND). Each lease has two copies, which are acknowledged.
 A block's first lease costs more, because three nodes form its replica set and compare their records.
 
 {by_type}
@@ -151,12 +150,11 @@ def fill_readme(text: str, results: _Results) -> str:
     ours = select(results, "lived-in", kind="ours", loss=_losses(results)[0])
     classic = select(results, "lived-in", kind="classic", loss=_losses(results)[0])
     rows = [
-        Row(f"mesh: {_LIVED_IN[figure]}", _cell(values(ours, figure)), classic=_cell(values(classic, figure)))
-        for figure in _HEADLINES
+        Row(_LIVED_IN[figure], _cell(values(ours, figure)), _cell(values(classic, figure))) for figure in _HEADLINES
     ]
     note = (
-        f"The mesh is a [simulation](docs/development/evaluation.md) of ddhcp {__version__} and of a model of ddhcpd, "
-        f"through three hours of reboots, power cuts and islands. {_extent(results)} "
+        f"The mesh is a [simulation](docs/development/evaluation.md) of ddhcp {__version__} with a key, and of a "
+        f"model of ddhcpd, through three hours of reboots, power cuts and islands. {_extent(results)} "
         f"Cells give the median of {len(ours)} runs, and in brackets the worst."
     )
     return replace_rows("\n\n".join([before + MARK, textwrap.fill(note, _WIDTH), END + rest.partition(END)[2]]), rows)

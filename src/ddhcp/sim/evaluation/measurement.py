@@ -15,6 +15,7 @@ from .mesh import Run
 from .scenarios import SCENARIOS
 
 COMPARED = ("ours", "classic")  # the kinds that run every scenario
+KEYED = "ours"  # the kind with a key; classic nodes can have none
 TITLES = {"ours": "ddhcp", "classic": "classic", "mixed": "mixed"}
 MEDIUM_NODES = 40
 
@@ -46,12 +47,15 @@ class Grid:
             losses = self.losses if kind in COMPARED else [min(self.losses)]
             for loss in losses:
                 for seed in self.seeds:
-                    yield "lived-in", Run(kind, self.lived_in_nodes, loss, seed, self.clients)
+                    yield "lived-in", self._run(kind, self.lived_in_nodes, loss, seed)
             if kind == "ours":
                 for seed in self.seeds:
-                    yield "routers", Run(kind, self.lived_in_nodes, 0.0, seed, self.clients)
+                    yield "routers", self._run(kind, self.lived_in_nodes, 0.0, seed)
             if kind in COMPARED:
                 yield from self._single_events(kind)
+
+    def _run(self, kind: str, nodes: int, loss: float, seed: int) -> Run:
+        return Run(kind, nodes, loss, seed, self.clients, has_key=kind == KEYED)
 
     def _single_events(self, kind: str) -> Iterator[tuple[str, Run]]:
         """Yield the runs of the scenarios that measure a single event.
@@ -68,7 +72,7 @@ class Grid:
                 names += ["renewals-b5", "death", "common-boot"]
             for name in names:
                 for seed in self.seeds:
-                    yield name, Run(kind, nodes, 0.0, seed, self.clients)
+                    yield name, self._run(kind, nodes, 0.0, seed)
 
 
 def measure(cell: tuple[str, Run]) -> Measurement:
