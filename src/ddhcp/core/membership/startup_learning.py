@@ -50,6 +50,7 @@ class Learning(Component):
         self._met_at = math.inf  # when it first knew a peer
         self._check_at = math.inf
         self._asked_at = LONG_AGO  # when this node last asked for all peers and claims
+        self._replied_by = LONG_AGO  # the peers whose handshakes were queued have reported their claims by then
         self._queried: list[Peer] = []  # the unidentified peers in the last query
         self._queried_at = LONG_AGO
         self._last_counts = (-1, 0)  # the numbers of peers and blocks at the last check; -1 before the first
@@ -116,8 +117,8 @@ class Learning(Component):
             return False
         if self._context.authenticator.handshakes.is_busy:
             # The claims are requested again after the last handshake. That request and its replies are jittered.
-            self._check_at = now + LISTENED_S + 2 * spread_s(self._peers)
-            self._last_counts = (-1, 0)
+            self._replied_by = now + LISTENED_S + 2 * spread_s(self._peers)
+        if now < self._replied_by:
             return False
         if self._peers:
             self._met_at = min(self._met_at, now - QUIET_S)  # at some time since the previous check
