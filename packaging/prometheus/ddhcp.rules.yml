@@ -185,6 +185,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Listed servers silent"
           description: "None of the servers in swarm.peers has answered. Check their key, the route and the firewalls."
+      - alert: DdhcpTooManyRouted
+        expr: ddhcp_problem{name="too-many-routed"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: Too many routed servers"
+          description: "The other servers refuse this one, because they have the greatest number of routed peers. Retire a server, or use a mesh that carries multicast."
       - alert: DdhcpPeerUnresolved
         expr: ddhcp_problem{name="peer-unresolved"} == 1
         for: 5m

@@ -176,6 +176,7 @@ class RedundancyView:
     ``unreached``: the addresses of the configured peers, if none has ever answered.
     ``standing``: how far this node trusts its tables after an absence, by its name in ``authority/standing.py``.
     ``waits``: all running waits, the longest first.
+    ``is_refused``: a peer has no room for this node among its routed peers.
     """
 
     leases: int
@@ -192,6 +193,7 @@ class RedundancyView:
     unreplicated6: int = 0
     standing: str = "current"
     waits: tuple[WaitView, ...] = ()
+    is_refused: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -58,7 +58,9 @@ class Completion:
             else:
                 self._dialogue.say("Waiting for the shared configuration ...")
                 timeout_s = getattr(self._options, "timeout", None)  # ``init`` has no --timeout
-                status = instance.wait(self._has_policy, self._patience_s() if timeout_s is None else timeout_s)
+                status = instance.wait(self._is_answered, self._patience_s() if timeout_s is None else timeout_s)
+                if summary.is_refused(status):
+                    return status
                 if not self._has_policy(status):
                     self._dialogue.warn(
                         "no server has answered. Check that the first one runs, that the token is its own, and that "
@@ -87,6 +89,9 @@ class Completion:
         settings = load(self._instance.config)
         interface = get_interface(settings[schema.SERVER_INTERFACE])
         return settings[schema.BLOCK_TIMEOUT] if interface is not None and is_on_batman(interface.index) else 0
+
+    def _is_answered(self, status: replies.Status) -> bool:
+        return summary.is_refused(status) or self._has_policy(status)
 
     def _has_policy(self, status: replies.Status) -> bool:
         """Return whether the shared configuration names addresses, even if none in this server's network."""

@@ -169,9 +169,15 @@ class FirstRun:
             values.pop(schema.PEERS.key, None)  # that run may have had a wrong SERVER
         # Servers on one link find each other by IPv6 multicast. Otherwise the joined server must be listed as a peer.
         server_interface = get_interface(self._options.server_interface or nearby or "")
-        lacks_multicast = server_interface is None or server_interface.link_local is None
+        is_tunnel = server_interface is not None and not server_interface.mac
+        lacks_multicast = is_tunnel or server_interface is None or server_interface.link_local is None
         if self._options.server and (lacks_multicast or self._options.mesh):  # only a routed mesh names a server
             values[schema.PEERS.key] = [self._options.server]
+        if is_tunnel and not values.get(schema.PEERS.key):
+            raise StartError(
+                f"{self._options.server_interface} has no Ethernet address, so the nodes cannot find each other by "
+                "multicast; put a running node's address before the token"
+            )
 
     def _validated(self, local: Mapping[str, object]) -> Settings:
         return combine(parse(_as_file(local), str(self._instance.config)), Settings())

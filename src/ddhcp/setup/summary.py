@@ -8,7 +8,7 @@ it. The first functions look for particular findings in the daemon's status, whi
 from __future__ import annotations
 
 import os
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
@@ -21,6 +21,7 @@ from ..ctl.daemon_client import Object
 from ..ctl.formatting import safe
 from ..daemon.health.findings import FAILING, FINDINGS
 from ..daemon.health.subnet_redundancy import REDUNDANT
+from ..daemon.links.interfaces import get_interface
 from ..daemon.process.start_notes import dashboard_url
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import Settings, names, schema
@@ -46,6 +47,11 @@ def lacks_policy(status: replies.Status) -> bool:
 def lacks_subnet(status: replies.Status, link: Link) -> bool:
     """Return whether a daemon's status says that it waits for the subnet of this client interface."""
     return lacks_policy(status) and link.interface.name not in status["client_interfaces"]
+
+
+def is_refused(status: replies.Status) -> bool:
+    """Return whether a daemon's status says that the other servers have no room for it."""
+    return any(finding["name"] == "too-many-routed" for finding in status["problems"])
 
 
 def is_rotating(status: replies.Status) -> bool:
@@ -99,14 +105,26 @@ def verdict(status: replies.Status) -> Object:
 
 def _join_command(settings: Settings, link: Link, token: str) -> str:
     flags = map(quote, join_flags(settings))
-    # The nodes of a mesh share their client address, and find each other by multicast.
-    operands = [*flags, token] if is_mesh_node(settings) else [str(link.address.ip), token, *flags]
+    if is_mesh_node(settings):  # the nodes share their client address
+        operands = [*flags, *_routed_node(settings), token]
+    else:
+        operands = [str(link.address.ip), token, *flags]
     words = ["ddhcp join", *operands]
     if settings[names.LISTEN]:
         words.append("--answer-dns")
     if settings[schema.HTTP_CERT_FILE]:
         words.append("--tls")
     return " ".join(words)
+
+
+def _routed_node(settings: Settings) -> list[str]:
+    """Return the address of a node for ``join`` to name, or nothing if the nodes find each other by multicast."""
+    backbone = get_interface(settings[schema.SERVER_INTERFACE])
+    if backbone is None or backbone.mac:
+        return [quote(host) for host in settings[schema.PEERS][:1]]
+    if backbone.ipv4 is not None:
+        return [str(IPv4Address(backbone.ipv4[0]))]
+    return [str(IPv6Address(backbone.ipv6[0][0])) if backbone.ipv6 else "SERVER"]
 
 
 def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None:

@@ -30,6 +30,7 @@ IS_CLONE_CHECK: Final = 2  # it is a CLONE-CHECK, whose sender must not be taken
 IS_RUNNING: Final = 0
 IS_DECLARED_DOWN: Final = 1
 IS_RETIRED: Final = 2
+IS_REFUSED: Final = 3  # the sender's own verdict on the receiver: there is no room for another routed peer
 
 _COMMAND_AT: Final = 14
 _INNER_AT: Final = c.HEADER_SIZE + IDENTITY_SIZE

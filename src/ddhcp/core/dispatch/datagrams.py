@@ -100,6 +100,11 @@ class PeerDispatcher(Component):
         messages = context.authenticator.incoming(data, source, is_multicast, now, locator, event.waited_s)
         for message, is_for_all in messages:
             if source != locator or transport.routes:
+                if transport.is_routed(locator) and not self._components.roster.admits(source, locator, now):
+                    context.count("swarm.drop.too-many-routed")
+                    if is_for_all:  # a refusal is a unicast, so two full nodes do not answer each other for ever
+                        self._components.roster.refuse(source, locator)
+                    continue
                 self._components.identity.on_heard(source, message[:NODE_ID_SIZE], locator, now)
             self._on_message(message, source, is_for_all, event.waited_s, now)
 

@@ -128,6 +128,7 @@ class ExtensionDispatcher:
             components.orphans.on_restarted(peer)
             components.peer_claims.on_peer_identified(peer, now)
             components.roster.on_peer_started(now)
+            components.roster.introduce_to(peer, now)
             components.sightings.on_peer_started(peer)
             components.directory.on_peer_started(peer, now)
             components.usage.tell(peer)

@@ -168,7 +168,7 @@ class OwnIdentity(Component):
         ):
             self._send(CloneCheck(node, locator=before.locator), locator, now)
         self._detector.review_routes()
-        self._roster.on_peer_started(now)
+        self._roster.on_moved(node, before, now)
         peer = self._peers.get(node)
         if peer is not None:
             self._persisted_peers.changed(peer, now)

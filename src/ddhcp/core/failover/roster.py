@@ -3,17 +3,22 @@
 A *routed* peer shares no link with this node, so no multicast finds it. Its address (*locator*) is named in the
 configuration, or reported by another peer; this node then *greets* it with HELLOs. A *verdict* is the command
 ``peer-down`` or ``retire``, which the operator gives on one node only. The ROSTER message carries both kinds of news.
+
+A *neighbour* is a mesh node that is heard on the link, and has a routed address too. Radio links fade while routes
+remain, so that address is introduced and used as well.
 """
 
 from __future__ import annotations
 
 import logging
 import math
+from collections import OrderedDict
 from typing import Final
 
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...swarm.identity import (
     IS_DECLARED_DOWN,
+    IS_REFUSED,
     IS_RETIRED,
     NO_LOCATOR,
     ROSTER_ENTRIES_PER_MESSAGE,
@@ -22,7 +27,8 @@ from ...swarm.identity import (
 )
 from ..authority.partners import Partners
 from ..identity.peer import Peer
-from ..identity.transport import MAX_ROUTED
+from ..identity.transport import MAX_ROUTED, Route
+from ..instants import LONG_AGO
 from ..membership.discovery import FEW_PEERS, PeerDiscovery
 from ..membership.failure_detection import FailureDetector
 from ..membership.persisted_peers import PersistedPeers
@@ -30,10 +36,13 @@ from ..membership.sightings import Sightings
 from ..replication.lease_sync import Channels
 from ..state.component import Component, State
 from ..state.lease import MAX_UINT32
+from ..state.limits import remember
+from ..state.peers import Peers
 
 REPEATS_S: Final[tuple[float, ...]] = (0.2, 2.0, 15.0)  # the last is after all nodes have noticed a failure
 GREET_S: Final = 5.0  # between HELLOs to a routed address at which no reachable peer is known
 INTRODUCED_FOR_S: Final = 600.0  # an address that a peer has reported is greeted for this long
+REFUSED_FOR_S: Final = 3 * GREET_S  # each greeting is refused anew, but some are lost
 MAX_RETIRED: Final = 256  # remembered for nodes that were off at the time; the oldest is forgotten
 
 
@@ -61,6 +70,10 @@ class RosterExchange(Component):
         self._own: set[bytes] = set()  # named addresses that are this node's
         # The addresses that peers have reported, and until when each is greeted.
         self._introduced: dict[bytes, float] = {}
+        self._reported: OrderedDict[NodeIdentity, bytes] = OrderedDict()  # the routed addresses in peers' rosters
+        self._newcomers: OrderedDict[NodeIdentity, None] = OrderedDict()  # started peers, which get introductions
+        self._introduce_at: list[float] = []
+        self._refused_by = NO_PEER
         self._declared_at: dict[NodeIdentity, float] = {}  # the peers that the operator has declared down
         self._send_at: list[float] = []
         self._check_at = math.inf
@@ -85,14 +98,82 @@ class RosterExchange(Component):
 
     def _update_contacts(self, now: float) -> None:
         """Update the list of routed addresses that get this node's greetings and multicasts."""
-        addresses = dict.fromkeys([*self._named, *self._introduced])
+        addresses = dict.fromkeys([*self._named, *self._introduced, *self._neighbours_addresses(now)])
         self._own.intersection_update(addresses)
         self._context.transport.contacts = tuple(address for address in addresses if address not in self._own)
         self._check_at = now
 
+    def _neighbours(self) -> dict[bytes, Peer]:
+        """Return the neighbours by their routed addresses. Partners are left out, since their link is a cable."""
+        transport = self._context.transport
+        addresses = dict(self._reported) | {node: address for address, node in transport.routed_addresses().items()}
+        neighbours = {}
+        for node, address in addresses.items():
+            peer = self._peers.get(node)
+            is_on_link = not transport.is_routed(transport.locator(node))
+            if peer is not None and peer.is_ddhcp and is_on_link and not peer.partner_address:
+                neighbours[address] = peer
+        return neighbours
+
+    def _neighbours_addresses(self, now: float) -> list[bytes]:
+        """Return the routed addresses of the neighbours that the link may not reach.
+
+        A link that reaches all peers, or many, carries a mesh of its own, and is trusted until a peer falls silent.
+        Any other is not, since a silence shows only after minutes.
+        """
+        active = {address: peer for address, peer in self._neighbours().items() if self._peers.is_active(peer, now)}
+        if self._context.transport.routed() and len(active) <= FEW_PEERS:
+            return list(active)
+        return [address for address, peer in active.items() if _is_silent(peer, now)][:MAX_ROUTED]
+
     def _is_reached(self, locator: bytes) -> bool:
         peer = self._peers.get(self._context.transport.node_at.get(locator, NO_PEER))
         return peer is not None and peer.is_ddhcp and not peer.is_unreachable
+
+    def on_moved(self, node: NodeIdentity, before: Route | None, now: float) -> None:
+        """Tell all nodes of a peer's new address, unless they know it already."""
+        address = self._context.transport.routes[node].routed_address
+        if not address:
+            self.on_peer_started(now)
+            return
+        is_new = before is None or before.routed_address != address
+        if is_new and self._reported.get(node) != address:
+            self.announce(now)
+        self._check_at = min(self._check_at, now + REPEATS_S[0])
+
+    def introduce_to(self, peer: Peer, now: float) -> None:
+        """Tell a peer that has started where the others are.
+
+        These rosters go to that peer alone. Copies from every node to every node would flood a large mesh.
+        """
+        transport = self._context.transport
+        if peer.address == self._refused_by:  # it has made room
+            transport.refused_until = LONG_AGO
+        if not self._repeats_for_all() and any(entry.node != peer.address for entry in self._introductions()):
+            remember(self._newcomers, peer.address, None, MAX_ROUTED)
+            self._introduce_at = [now + delay_s for delay_s in REPEATS_S]
+
+    def admits(self, node: NodeIdentity, locator: bytes, now: float) -> bool:
+        """Return whether there is room for a peer at a routed address. Peers that are long gone make room."""
+        transport = self._context.transport
+        if node in transport.routes:
+            return True
+        sender = self._peers.get(node)
+        if sender is not None and Peers.is_alive(sender, now):  # it is heard on the link
+            return True
+        if len({locator, *transport.routed_addresses()}) <= MAX_ROUTED:
+            return True
+        for other in list(transport.routes):
+            peer = self._peers.get(other)
+            if peer is None or not (peer.is_pinned or self._peers.is_active(peer, now)):
+                transport.forget(other)
+        return len({locator, *transport.routed_addresses()}) <= MAX_ROUTED
+
+    def refuse(self, node: NodeIdentity, locator: bytes) -> None:
+        """Tell a node that there is no room for it."""
+        context = self._context
+        data = context.codec.write(Roster((RosterEntry(node, NO_LOCATOR, IS_REFUSED),)))
+        context.send_to(context.authenticator.wrap_unicast(data, node), locator)
 
     # --- verdicts ---------------------------------------------------------------------------------
 
@@ -148,10 +229,13 @@ class RosterExchange(Component):
 
     def on_peer_started(self, now: float) -> None:
         """Repeat the roster for a peer that may have missed it. In a large swarm, only nodes with a partner do so."""
-        has_news = self._peers.retired or self._declared_at or self._context.transport.routed()
-        if has_news and (len(self._peers) <= FEW_PEERS or self._context.has_partner):
+        if self._repeats_for_all():
             self.announce(now)
             self._check_at = now
+
+    def _repeats_for_all(self) -> bool:
+        has_news = bool(self._peers.retired or self._declared_at or self._context.transport.routed())
+        return has_news and (len(self._peers) <= FEW_PEERS or self._context.has_partner)
 
     def on_roster(self, message: Roster, sender: Peer, now: float) -> None:
         """Apply a peer's roster. Ignore that a node was declared down or retired if the node has been heard since."""
@@ -165,6 +249,9 @@ class RosterExchange(Component):
             at = now - entry.age_s
             if entry.node == context.address and entry.verdict == IS_RETIRED:
                 self._partners.on_retired_by(sender, now)
+            if entry.node == context.address and entry.verdict == IS_REFUSED:
+                self._refused_by = sender.address
+                context.transport.refused_until = now + REFUSED_FOR_S
             if entry.node == context.address or entry.node in self._peers.retired:
                 continue
             if entry.verdict in (IS_RETIRED, IS_DECLARED_DOWN) and peer is not None and self._may_answer(peer):
@@ -177,29 +264,43 @@ class RosterExchange(Component):
                 self._sightings.note_retired(entry.node, at)
             elif entry.verdict == IS_DECLARED_DOWN and is_silent and peer is not None:
                 self.declare_down(peer, at, now)
-            elif entry.locator != NO_LOCATOR and (peer is None or not peer.is_ddhcp or peer.is_unreachable):
-                self._introduce(entry.locator, now)
+            elif entry.locator != NO_LOCATOR:
+                self._on_introduction(entry, peer, now)
 
-    def _introduce(self, locator: bytes, now: float) -> None:
-        """Begin to greet a routed address that a peer has reported."""
-        is_wanted = self._context.authenticator.has_key and self._context.transport.is_routed(locator)
-        if is_wanted and len(self._introduced) < MAX_ROUTED:
-            self._introduced[locator] = now + INTRODUCED_FOR_S
-            self._update_contacts(now)
+    def _on_introduction(self, entry: RosterEntry, peer: Peer | None, now: float) -> None:
+        """Record a routed address that a peer has reported, and begin to greet it unless its node is reached."""
+        if not self._context.authenticator.has_key or not self._context.transport.is_routed(entry.locator):
+            return
+        if self._reported.get(entry.node) != entry.locator:
+            self._check_at = now
+        remember(self._reported, entry.node, entry.locator, MAX_ROUTED)
+        is_unreached = peer is None or not peer.is_ddhcp or peer.is_unreachable
+        if is_unreached and len(self._introduced) < MAX_ROUTED:
+            if entry.locator not in self._introduced:
+                self._check_at = now
+            self._introduced[entry.locator] = now + INTRODUCED_FOR_S
 
     def _may_answer(self, peer: Peer) -> bool:
         """Return whether this node probes a peer, and has yet to find it unreachable."""
         return self._channels.is_watched(peer) and not peer.is_unreachable and not peer.is_down
 
+    def _introductions(self) -> list[RosterEntry]:
+        """List the routed peers, and the neighbours that have sent from their routed address."""
+        transport = self._context.transport
+        neighbours = self._neighbours() if len(self._peers) > 1 else {}
+        return [
+            RosterEntry(node, address)
+            for address, node in transport.routed_addresses().items()
+            if node not in self._peers.retired and (address == transport.locator(node) or address in neighbours)
+        ]
+
     def _entries(self, now: float) -> list[RosterEntry]:
         """List the routed peers and the verdicts, after forgetting those about peers that are no longer down."""
-        transport = self._context.transport
         for node in list(self._declared_at):
             peer = self._peers.get(node)
             if peer is None or not peer.is_down:
                 del self._declared_at[node]
-        routed = [node for node in transport.routed() if node not in self._peers.retired]
-        entries = [RosterEntry(node, transport.locator(node)) for node in routed]
+        entries = self._introductions()
         for verdict, given_at in ((IS_DECLARED_DOWN, self._declared_at), (IS_RETIRED, self._peers.retired)):
             for node, at in given_at.items():
                 age_s = max(0, min(MAX_UINT32, int(now - at)))
@@ -208,24 +309,47 @@ class RosterExchange(Component):
 
     def deadline(self) -> float:
         """Return when to send the roster, greet an address or remove a retired peer, infinity if never."""
-        return min(self._check_at, self._send_at[0]) if self._send_at else self._check_at
+        at = min(self._check_at, self._send_at[0]) if self._send_at else self._check_at
+        return min(at, self._introduce_at[0]) if self._introduce_at else at
 
     def run(self, now: float) -> None:
         """Send the roster and the greetings that are due."""
         if self._send_at and now >= self._send_at[0]:
             self._send_at = [at for at in self._send_at if at > now]
-            entries = self._entries(now)
-            for start in range(0, len(entries), ROSTER_ENTRIES_PER_MESSAGE):
-                message = Roster(tuple(entries[start : start + ROSTER_ENTRIES_PER_MESSAGE]))
+            for message in _messages(self._entries(now)):
                 self._context.multicast_extension(message, for_ddhcp=True)
-        if now < self._check_at:
-            return
+        if self._introduce_at and now >= self._introduce_at[0]:
+            self._introduce_at = [at for at in self._introduce_at if at > now]
+            for message in _messages(self._introductions()):
+                for node in self._newcomers:
+                    self._context.send_extension(node, message)
+            if not self._introduce_at:
+                self._newcomers.clear()
+        if now >= self._check_at:
+            self._check(now)
+
+    def _check(self, now: float) -> None:
+        """Greet the addresses at which no peer answers, and remove retired peers."""
+        neighbours = self._neighbours()
+        heard = {address for address, peer in neighbours.items() if not _is_silent(peer, now)}
         self._introduced = {
             address: until
             for address, until in self._introduced.items()
-            if until > now and not self._is_reached(address)
+            if until > now and address not in heard and not self._is_reached(address)
         }
         self._update_contacts(now)
         contacts = self._context.transport.contacts
-        self._discovery.greet([locator for locator in contacts if not self._is_reached(locator)])
-        self._check_at = now + GREET_S if self._remove_retired(now) or contacts else math.inf
+        unheard = [address for address in contacts if address not in heard]
+        self._discovery.greet(
+            [address for address in unheard if address in neighbours or not self._is_reached(address)]
+        )
+        self._check_at = now + GREET_S if self._remove_retired(now) or contacts or neighbours else math.inf
+
+
+def _is_silent(peer: Peer, now: float) -> bool:
+    return peer.is_unreachable or not Peers.is_alive(peer, now)
+
+
+def _messages(entries: list[RosterEntry]) -> list[Roster]:
+    starts = range(0, len(entries), ROSTER_ENTRIES_PER_MESSAGE)
+    return [Roster(tuple(entries[start : start + ROSTER_ENTRIES_PER_MESSAGE])) for start in starts]

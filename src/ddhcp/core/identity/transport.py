@@ -16,7 +16,7 @@ from ...swarm.identity import FOR_ALL, put_in_envelope
 from ..instants import LONG_AGO
 from .peer import MAX_PEERS
 
-MAX_ROUTED: Final = 64  # peers without a common link; each gets a copy of every multicast
+MAX_ROUTED: Final = 64  # routed addresses of peers; each gets a copy of every multicast
 LINK_PREFERRED_S: Final = 12.0  # a peer that was heard on the link this recently is not reached by a route
 RETURN_CHECK_S: Final = 1.0  # the time for two processes with one identity to find each other
 MOVING_S: Final = 6.0  # the longest time for which a datagram waits for a commit
@@ -26,13 +26,14 @@ _LINK_LOCAL: Final = b"\xfe\x80"
 class Route:
     """A peer's present address, its node id, and when an authenticated message last came from there."""
 
-    __slots__ = ("heard_at", "learned_at", "locator", "node_id", "returned_at")
+    __slots__ = ("heard_at", "learned_at", "locator", "node_id", "returned_at", "routed_address")
 
     def __init__(self, locator: bytes, node_id: bytes, heard_at: float) -> None:
         self.locator = locator
         self.node_id = node_id
         self.heard_at = self.learned_at = heard_at
         self.returned_at = LONG_AGO  # when its first address, which it had left, began to send again
+        self.routed_address = b""  # the latest that it has sent from, also if it is now reached on the link
 
 
 class Transport:
@@ -49,6 +50,7 @@ class Transport:
         self.routes: dict[NodeIdentity, Route] = {}  # by identity, for the peers that are elsewhere or have a route too
         self.node_at: dict[bytes, NodeIdentity] = {}  # the identity at each address of those peers
         self.contacts: tuple[bytes, ...] = ()  # the routed addresses that are configured, or that peers have reported
+        self.refused_until = LONG_AGO  # a routed peer has no room for this node, and repeats that before this time
 
     @property
     def has_moved(self) -> bool:
@@ -67,6 +69,13 @@ class Transport:
     def routed(self) -> list[NodeIdentity]:
         """Return the identities of the peers that are reached by a route."""
         return [node for node, route in self.routes.items() if self.is_routed(route.locator)]
+
+    def routed_addresses(self) -> dict[bytes, NodeIdentity]:
+        """Return the routed addresses from which peers have sent, each with the newest identity there.
+
+        A node without a store or a MAC address has another identity after each start.
+        """
+        return {route.routed_address: node for node, route in self.routes.items() if route.routed_address}
 
     def destinations(self) -> list[bytes]:
         """Return the routed addresses that each need a copy of a multicast."""
@@ -123,19 +132,27 @@ class Transport:
             route.node_id = node_id
             return False
         is_routed = self.is_routed(locator)
-        if route is None and (len(self.routes) >= MAX_PEERS or (is_routed and len(self.routed()) >= MAX_ROUTED)):
+        if route is None and (len(self.routes) >= MAX_PEERS or (is_routed and self._exceeds_limit(locator))):
             return False
         # A peer on the link is also heard by a route.
         if is_routed and route is not None and not self.is_routed(route.locator):
             self.node_at[locator] = node
+            route.routed_address = locator
             if now < route.heard_at + LINK_PREFERRED_S:
                 return False
         # Forget the former address, unless a routed peer now appears on the link: its route may still deliver.
         if route is not None and (is_routed == self.is_routed(route.locator) or is_routed):
             self.node_at.pop(route.locator, None)
-        self.routes[node] = Route(locator, node_id, now)
+        moved = self.routes[node] = Route(locator, node_id, now)
+        if is_routed:
+            moved.routed_address = locator
+        elif route is not None:
+            moved.routed_address = route.routed_address
         self.node_at[locator] = node
         return True
+
+    def _exceeds_limit(self, locator: bytes) -> bool:
+        return len({locator, *map(self.locator, self.routed())}) > MAX_ROUTED
 
     def forget(self, node: NodeIdentity) -> None:
         """Delete what is known about a peer's addresses."""

@@ -98,6 +98,7 @@ class RedundancyInspection(Component):
             unreplicated6=unreplicated6,
             standing=self._standing.state.name,
             waits=waits,
+            is_refused=now < self._context.transport.refused_until,
         )
 
     def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:

@@ -72,11 +72,13 @@ class Learning(Component):
         """Return the earliest end of the learning phase for a node that has heard no claim.
 
         Hearing peers without claims does not end the phase at once, since they may have started with this node.
+        A node that a routed mesh refuses hears no claims, although they exist.
         """
         config = self._context.config
         if self._knows_claim() or config.has_registry:
             return LONG_AGO
-        return min(self._began_at + config.lone_start_s, self._met_at + ROUTES_S)
+        alone_at = min(self._began_at + config.lone_start_s, self._met_at + ROUTES_S)
+        return max(alone_at, self._context.transport.refused_until)
 
     def _latest_end(self) -> float:
         """Return when every owner has announced its claims unasked. Classic peers ignore claim requests."""

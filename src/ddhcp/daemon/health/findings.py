@@ -132,6 +132,15 @@ STATUS_FINDINGS: Final = (
         dashboard_page=DashboardPage.SERVERS,
     ),
     FindingType(
+        "too-many-routed",
+        "Too many routed servers",
+        "The other servers refuse this one, because they have the greatest number of routed peers.",
+        "Retire a server, or use a mesh that carries multicast.",
+        Impact.THIS_SERVER,
+        level=FAILING,
+        dashboard_page=DashboardPage.SERVERS,
+    ),
+    FindingType(
         "peer-unresolved",
         "Server name not resolved",
         "A host name in `swarm.peers` cannot be resolved; its last addresses stay in use.",

@@ -19,6 +19,7 @@ from ...control_protocol import commands
 from ...core import Node
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
+from ...core.identity.transport import MAX_ROUTED
 from ...core.inspection.forecast import Forecast
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.state.blocks import BlockState
@@ -177,7 +178,13 @@ def redundancy_findings(node: Node, view: RedundancyView, now: float) -> Iterato
     yield from wait_findings(view, node.subnets.supply.scarce(view.waits, now), takeover_needs(view))
     if not view.waits and (elsewhere := partners_waits(view)):
         yield finding("takeover-pending", f"Some addresses of a server that is down are withheld, as {elsewhere}.")
-    if view.unreached:
+    if view.is_refused:
+        yield finding(
+            "too-many-routed",
+            f"The other servers refuse this one, since routes can join at most {MAX_ROUTED + 1} servers. Retire a "
+            "server that will stay off (`ddhcpctl retire` on a running one), or use a mesh that carries multicast.",
+        )
+    elif view.unreached:
         named = listed([str(address_text(address)) for address in view.unreached])
         yield finding(
             "peers-unanswered",

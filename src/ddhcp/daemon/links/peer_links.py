@@ -6,7 +6,8 @@
 
 The core sees them as one *server link*. That link is up while the server interface is usable, or while the routed port
 is open and this node has routed peers. An open port is not enough: a node whose interface is down would then claim
-address blocks without any peer hearing the claims.
+address blocks without any peer hearing the claims. A *tunnel* is a server interface without an Ethernet address. All
+its peers are routed, so the link is up with the tunnel, even before the first of them calls.
 """
 
 from __future__ import annotations
@@ -101,6 +102,7 @@ class PeerLinks:
         self._named = NamedPeers(run_in_thread, self._on_resolved)
         self._reported_peers: tuple[bytes, ...] = ()
         self._was_contacted = False  # a routed peer has contacted this node, which need not name any itself
+        self._is_tunnel_up = False
         self._refresh_at = math.inf
         self._registry = registry
         if registry is not None:
@@ -166,7 +168,7 @@ class PeerLinks:
             self._states.send_failed(error)
         # The core must learn of a lost multicast, which may be a claim. Routed peers get a copy of each by unicast, so
         # for them nothing was lost.
-        if not is_sent and isinstance(effect, f.SendMulticast) and not self._has_routed_peers:
+        if not is_sent and isinstance(effect, f.SendMulticast) and not self._uses_routes:
             self._feed(e.SendFailed(), now)
 
     def send_empty(self, group: bytes) -> bool:
@@ -194,8 +196,8 @@ class PeerLinks:
         return self._registry is None and not destination.startswith(LINK_LOCAL)
 
     @property
-    def _has_routed_peers(self) -> bool:
-        return self._port is not None and (self._was_contacted or bool(self._named))
+    def _uses_routes(self) -> bool:
+        return self._port is not None and (self._was_contacted or self._is_tunnel_up or bool(self._named))
 
     def _send_routed(self, effect: f.SendUnicast, now: float) -> None:
         if self._port is None:
@@ -266,6 +268,7 @@ class PeerLinks:
             self._refresh_at = self._named.awaited_until()
             return True
         interface, fault = self._find_interface()
+        self._is_tunnel_up = interface is not None and interface.is_up and not interface.mac
         if interface is not None:
             self._detect_mesh(interface, now)
         if interface is not None and not fault:
@@ -276,10 +279,10 @@ class PeerLinks:
             self._feed(e.ServerLinkDown(is_address_taken=True), now)
         elif fault:
             self._close_link_and_report(now)
-            if self._has_routed_peers and not self.is_up:  # the routed port alone brings the link up
+            if self._uses_routes and not self.is_up:  # the routed port alone brings the link up
                 self._report_up(self._made_up_identity(interface), now)
         self._states.note(self.name, UP if self.is_up else fault)
-        return not fault and not self.port_error
+        return (not fault or (self._is_tunnel_up and self.is_up)) and not self.port_error
 
     def _refresh_named_peers(self, now: float) -> None:
         """Start the due lookups of the hosts in ``swarm.peers``, and report changed addresses to the core."""
@@ -331,7 +334,7 @@ class PeerLinks:
         if interface is None or not interface.is_up:
             return interface, interface_fault(interface)
         if not interface.mac:
-            return interface, "it has no Ethernet address"
+            return interface, "it has no Ethernet address, so it needs swarm.key-file and swarm.routed-port"
         if interface.is_duplicate:
             return interface, DUPLICATE_ADDRESS
         # Peers of older versions identify this node by its link-local address. So an address that it has used before is
@@ -384,7 +387,7 @@ class PeerLinks:
     def _close_link_and_report(self, now: float) -> None:
         """Close the server interface's sockets, and report the link as down unless there are routed peers."""
         self._close_link()
-        if self.is_up and not self._has_routed_peers:
+        if self.is_up and not self._uses_routes:
             self._reported = None
             self._feed(e.ServerLinkDown(), now)
 
