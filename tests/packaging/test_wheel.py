@@ -99,7 +99,7 @@ def test_the_procedures_of_the_manual_work_after_the_installation_of_the_readme(
     programs = str(Path(sys.executable).parent)
     variables = {"ROOT": str(ROOT), "PATH": f"{PATH}:{programs}", "PARTNER_PROGRAMS": programs, "INSTALL": command}
     variables["LAST_RELEASE"] = releases.LATEST
-    variables["BACKUP"], variables["UPGRADE"], variables["RESTART"] = commands_under("upgrade.md", "Upgrade")
+    variables["BACKUP"], _, variables["UPGRADE"], variables["RESTART"] = commands_under("upgrade.md", "Upgrade")
     (go_back,) = commands_under("upgrade.md", "Downgrade")
     variables["DOWNGRADE"] = variables["UPGRADE"].replace("git pull\n", go_back)
     variables["UNINSTALL"], variables["RETIRE"], variables["PURGE"] = commands_under("install.md", "Uninstall")
