@@ -5,6 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
+from ..console.errors import StartError
 from ..control_protocol import commands
 from ..ctl.connection import CtlError
 from ..ctl.daemon_client import Object
@@ -59,8 +60,8 @@ class Completion:
                 self._dialogue.say("Waiting for the shared configuration ...")
                 timeout_s = getattr(self._options, "timeout", None)  # ``init`` has no --timeout
                 status = instance.wait(self._is_answered, self._patience_s() if timeout_s is None else timeout_s)
-                if summary.is_refused(status):
-                    return status
+                if refusal := summary.refusal(status):
+                    raise StartError(f"{refusal} This server keeps asking; run this command again afterwards.")
                 if not self._has_policy(status):
                     self._dialogue.warn(
                         "no server has answered. Check that the first one runs, that the token is its own, and that "
@@ -91,7 +92,7 @@ class Completion:
         return settings[schema.BLOCK_TIMEOUT] if interface is not None and is_on_batman(interface.index) else 0
 
     def _is_answered(self, status: replies.Status) -> bool:
-        return summary.is_refused(status) or self._has_policy(status)
+        return bool(summary.refusal(status)) or self._has_policy(status)
 
     def _has_policy(self, status: replies.Status) -> bool:
         """Return whether the shared configuration names addresses, even if none in this server's network."""

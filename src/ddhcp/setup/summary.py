@@ -49,9 +49,9 @@ def lacks_subnet(status: replies.Status, link: Link) -> bool:
     return lacks_policy(status) and link.interface.name not in status["client_interfaces"]
 
 
-def is_refused(status: replies.Status) -> bool:
-    """Return whether a daemon's status says that the other servers have no room for it."""
-    return any(finding["name"] == "too-many-routed" for finding in status["problems"])
+def refusal(status: replies.Status) -> str:
+    """Return what a daemon's status says if the other servers have no room for it, or ""."""
+    return next((finding["text"] for finding in status["problems"] if finding["name"] == "too-many-routed"), "")
 
 
 def is_rotating(status: replies.Status) -> bool:
