@@ -122,6 +122,15 @@ def test_renewals_within_the_slack_share_one_write(machine: PersistentNode) -> N
     assert machine.writes - before <= renewals / 24
 
 
+def test_a_renewal_that_was_not_written_survives_a_crash(machine: PersistentNode) -> None:
+    machine.lease(1)
+    for _ in range(4):
+        machine.pass_time(LEASE_S / 2)
+        assert machine.renew(1)
+    machine.crash(1)
+    assert machine.missing() == []
+
+
 def test_without_slack_every_renewal_is_written() -> None:
     machine = PersistentNode(replace(CONFIG, renewal_slack_s=0))
     machine.pass_time(4)
