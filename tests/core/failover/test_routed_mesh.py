@@ -55,9 +55,12 @@ def test_neighbours_go_on_by_the_route_when_their_link_fades(links):
     assert mesh.keeps_address(1, 2)
 
 
-def test_a_device_roams_between_neighbours_just_after_their_link_has_faded():
+def test_neighbours_use_their_route_before_their_link_fades():
     mesh = RoutedMesh(3, links=[(1, 2)])
-    mesh.live(60)
+    mesh.routed.clear()
+    mesh.run_for(300)
+    assert mesh.routed[1, 2]
+    assert mesh.routed[2, 1]
     mesh.links.clear()
     assert mesh.keeps_address(1, 2)
 
