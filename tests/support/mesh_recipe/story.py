@@ -57,6 +57,7 @@ def play(village: Village, kind: type[Node]) -> None:
         phone.renew()
 
     _step("The node that granted the phone's lease dies")
+    mac = _own_mac(far)
     far.cut_power()
     phone.renew()
     expect_alive(connection)
@@ -70,6 +71,8 @@ def play(village: Village, kind: type[Node]) -> None:
     phone.roam(far)
     for node in (clone, far, middle, uplink):
         node.switch_on()
+    assert _own_mac(far) == mac
+    assert _own_mac(clone)[:-1] != mac[:-1], "a copy must differ in more than its number, which may be left unedited"
     devices += [Device(village, 10 + node.number, at=node) for node in (clone, far, middle, uplink)]
     for device in devices:
         device.renew()
@@ -90,6 +93,10 @@ def wire(node: Node) -> None:
     node.switch_on()
     node.run(command("cp -r packaging"))
     node.run(block("NODE=7").replace("NODE=7", f"NODE={node.number}"))
+
+
+def _own_mac(node: Node) -> list[str]:
+    return node.network.run("ip -brief link show br-client").split()[2].split(":")
 
 
 def copy_card(original: Node, clone: Node) -> None:
