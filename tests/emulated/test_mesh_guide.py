@@ -27,7 +27,7 @@ def told(client):
 def test_a_mesh_built_by_the_guide_keeps_its_devices_online():
     compileall.compile_dir(ROOT / "src", quiet=1)  # or the machine would, slowly
     path = f"PATH=/usr/bin:/usr/sbin:{ROOT}/build/programs/bin"
-    story = ("env", path, f"PYTHONPATH={ROOT}/tests", sys.executable, "-m", "support.mesh_recipe.on_batman")
+    story = ("env", path, f"PYTHONPATH={ROOT}/src:{ROOT}/tests", sys.executable, "-m", "support.mesh_recipe.on_batman")
     subprocess.run([ROOT / "tools" / "vm", "--virtual-time", *story], stdin=subprocess.DEVNULL, check=True)
 
 
