@@ -18,4 +18,4 @@ def test_a_cause_stands_for_its_consequences_and_the_verdict_comes_last():
     printed = summary.text(result, with_join_command=False)
     assert printed.count("The link is down.") == printed.count("There is no router.") == 1
     assert "Copies" not in printed
-    assert printed.endswith("On other servers: Directory open to others (attic).\n\nNew devices must wait.")
+    assert printed.endswith("Reported by attic: Directory open to others.\n\nNew devices must wait.")

@@ -169,9 +169,8 @@ def _check_lines(check: replies.Check, attention: list[replies.Attention]) -> li
             elsewhere.setdefault(title, []).append(server)
         else:
             lines += _paragraph(f"{each['level']}: {each['text']}")
-    if elsewhere:
-        named = (f"{title} ({listed(sorted(set(servers)))})" for title, servers in elsewhere.items())
-        lines += _paragraph(f"On other servers: {'; '.join(named)}.")
+    for title, servers in elsewhere.items():
+        lines += _paragraph(f"Reported by {listed(sorted(set(servers)))}: {title}.")
     return lines
 
 
