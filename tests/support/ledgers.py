@@ -55,7 +55,7 @@ def verdict(loss: Loss | None) -> tuple | None:
 def tables(*, serves: bool = True, **settings) -> Components:
     config = NodeConfig(Pool(HOME, 24, 32), lease_time_s=OWN_LEASE_S, lead_time_s=OWN_LEAD_S, **settings)
     node = Components(config, random.Random(0))
-    node.context.has_partner = True
+    node.context.has_had_partner = True
     node.times.follow_configuration()
     if serves:
         node.context.served = (ServedLink(HOME + 1, 24, bytes(8)),)

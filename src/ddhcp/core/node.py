@@ -203,7 +203,7 @@ class Node:
         context.previous_claims_until = now + self._ownership.longest_claim_s
         if event.node is not None:
             components.data_loss.restore(event.node, event.replica_sets)
-            context.has_partner = event.node.has_partner
+            context.has_had_partner = event.node.has_partner
             components.standing.restore(event.node)
             components.losses.restore(event.node, now)
             if not context.link_up:
@@ -224,7 +224,7 @@ class Node:
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
         components.detector.review_routes()
         components.absences.on_start(event, now)
-        if context.has_partner and not context.link_up:
+        if context.has_had_partner and not context.link_up:
             components.join_swarm(now)
 
     def _on_stop(self, event: e.Stop, now: float) -> None:
@@ -274,11 +274,11 @@ class Node:
         self._components.identity.on_link_down(now, is_address_taken=event.is_address_taken)
         self._context.has_carrier = False
         # A dead partner takes down the carrier of a direct cable, and this node must go on serving.
-        self._context.link_up = self._context.has_partner
+        self._context.link_up = self._context.has_had_partner
         self._components.layout.set_links(self._components.policies.all_links(), now)
 
     def _on_send_failed(self, event: e.SendFailed, now: float) -> None:
-        if not self._context.has_partner:  # with a partner this counts as a partition, in which both keep serving
+        if not self._context.has_had_partner:  # with a partner this counts as a partition, in which both keep serving
             self._ownership.send_failed(event.left, now)
 
     def _on_store_health(self, event: e.StoreHealth, now: float) -> None:

@@ -412,7 +412,9 @@ class Components(State):
         if sets.to_review or self.table.changed:
             self.supervisor.review_queued(now)
             self._dispatch(now)
-        if self.ledger.needs_review or (sets.to_compare and self.context.has_partner):  # the members may have changed
+        if self.ledger.needs_review or (
+            sets.to_compare and self.context.has_had_partner
+        ):  # the members may have changed
             self._review_ledger(now)
         if self.ledger.is_unsaved:
             self.data_loss.save_ledger(now)
@@ -488,11 +490,11 @@ class Components(State):
 
     def _on_peer_changed(self, peer: Peer, now: float) -> None:
         """Notify the components that a peer has become a partner, failed, returned or restarted."""
-        if peer.partner_address and not self.context.has_partner:
-            self.context.has_partner = True
+        if peer.partner_address and not self.context.has_had_partner:
+            self.context.has_had_partner = True
             self.ledger.note_changed()  # the ledger is stored only once there is a partner
-        elif peer.is_in_mesh and self.context.has_partner and self.context.has_carrier and not self.peers.partners:
-            self.context.has_partner = False  # the last partner has turned out to be a mesh node
+        elif peer.is_in_mesh and self.context.has_had_partner and self.context.has_carrier and not self.peers.partners:
+            self.context.has_had_partner = False  # the last partner has turned out to be a mesh node
             self.losses.on_last_partner_gone()
             self.absences.end_wait(now)
         self.ledger.needs_review = True
@@ -503,7 +505,7 @@ class Components(State):
         self.absences.review(now)
         self.supervisor.on_peer_changed(peer, now)
         if not peer.is_unreachable:
-            if self.context.has_partner and peer.is_ddhcp and not peer.partner_address and not peer.is_in_mesh:
+            if self.context.has_had_partner and peer.is_ddhcp and not peer.partner_address and not peer.is_in_mesh:
                 self.discovery.probe(peer.address)  # only a HELLO makes a forgotten partner a partner again
             self.roster.on_peer_started(now)
             if self.dhcp6 is not None:

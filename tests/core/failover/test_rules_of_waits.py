@@ -92,7 +92,7 @@ def test_a_lost_store_holds_this_nodes_share(loss, reason, held_s):
 
 def test_in_a_mesh_a_lost_store_holds_blocks_only_until_a_partner_would_be_known():
     node = tables()
-    node.context.has_partner = False
+    node.context.has_had_partner = False
     node.context.absence.loss_noticed_at = NOW
     lost_store(node, SELF, Loss(NOW), has_our_share=True)
     assert [node.waits.may_claim(BLOCK, NOW + seconds) for seconds in (2, 3)] == [False, True]

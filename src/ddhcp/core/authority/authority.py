@@ -264,7 +264,7 @@ class Authority(Component):
         context = self._context
         is_able = context.can_commit and not context.transport.is_checking and self._standing.state is not DEMOTED
         is_dynamic = self._leases.plan.is_dynamic(address) and not self._leases.is_excluded(address)
-        return context.has_partner and is_able and is_dynamic
+        return context.has_had_partner and is_able and is_dynamic
 
     def may_be_stale(self, lease: Lease, now: float) -> bool:
         """Return whether a partner that has declared this node down may have ended a lease that runs here (Rank)."""

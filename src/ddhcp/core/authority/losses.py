@@ -390,7 +390,7 @@ class Losses(Component):
         for peer in self._peers.partners.values():
             self._review_partner(peer)
         self._drop_mesh_nodes(now)
-        if self._context.has_partner:
+        if self._context.has_had_partner:
             self._review_stand_ins()
         for row in self.unmet():
             if row.loss is None and not row.is_stand_in and self._is_left_to_this_node(row):
@@ -515,7 +515,7 @@ class Losses(Component):
         sends_no_terms = row.is_stand_in or (peer is not None and not tells_terms(peer))
         # A lost server learns no higher terms. And a node that serves no link yet has only default settings.
         # In a mesh, no real row replaces a stand-in, so only the settings and leases of the first contact count.
-        is_relearning = self._context.has_partner or now < self._context.absence.loss_noticed_at + TERMS_LEARNED_S
+        is_relearning = self._context.has_had_partner or now < self._context.absence.loss_noticed_at + TERMS_LEARNED_S
         may_rise = row.loss is None or (row.is_stand_in and is_relearning) or not row.terms.seconds
         if sends_no_terms and may_rise and self._context.served and row.terms.include(self._times.assumed, now):
             self._ledger.note_changed()

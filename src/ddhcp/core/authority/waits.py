@@ -230,7 +230,7 @@ class Waits(Component):
         """
         context = self._context
         ledger = self._ledger
-        has_partner = context.has_partner or any(row.node != SELF for row in ledger.rows.values())
+        has_partner = context.has_had_partner or any(row.node != SELF for row in ledger.rows.values())
         # A mesh node does not wait for its own lost store. After such a loss, this node cannot know whether it has
         # partners. It counts as a mesh node if none has shown up within a few seconds.
         is_in_mesh = not has_partner and now >= context.absence.loss_noticed_at + RECOGNISES_WITHIN_S

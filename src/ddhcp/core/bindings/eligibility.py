@@ -400,7 +400,7 @@ class Eligibility(Component):
 
     def _is_believed(self, client: Applicant, address: Address, request_type: RequestType, now: float) -> bool:
         """Return whether a client keeps the address that it uses, since a silent partner may have granted it."""
-        is_possible = is_renewal(request_type) and client.peer is None and self._context.has_partner
+        is_possible = is_renewal(request_type) and client.peer is None and self._context.has_had_partner
         return is_possible and self._authority.believes(address, now)
 
     def is_left_to_partner(self, client: Applicant, address: Address, request_type: RequestType, now: float) -> bool:

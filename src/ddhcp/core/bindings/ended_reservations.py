@@ -47,7 +47,7 @@ class EndedReservations(Component):
 
     def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
-        if not self._context.has_partner:
+        if not self._context.has_had_partner:
             return
         plan = self._leases.plan
         missing = self._missing_partners()
@@ -89,7 +89,7 @@ class EndedReservations(Component):
         unmet = [
             self._peers.get(node)
             for node in sets.unmet_members()
-            if self._context.has_partner and sets.shared_with(node)
+            if self._context.has_had_partner and sets.shared_with(node)
         ]
         candidates = [*self._peers.partners.values(), *unmet]
         return [peer for peer in candidates if peer is not None and peer.is_unreachable and not peer.is_down]

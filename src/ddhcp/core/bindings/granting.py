@@ -102,7 +102,7 @@ class Granting(Component):
         index = self._context.pool.index_of(address)
         is_first = begins_binding(client, holder)
         self._lease_times.prolong_claim(client, index, now)
-        if is_first or not self._context.has_partner:
+        if is_first or not self._context.has_had_partner:
             self._choose_replicas(address, now)
         length = self._lease_times.length(client, address, TO_GRANT, now)
         if not length.seconds:  # the link is down and the block claim is expiring
@@ -205,7 +205,7 @@ class Granting(Component):
 
     def _is_shared(self, address: Address) -> bool:
         """Return whether another node stores an address's record, even one that is down."""
-        return self._context.has_partner or len(self._replica_sets.at(address).members) > 1
+        return self._context.has_had_partner or len(self._replica_sets.at(address).members) > 1
 
     def describe(self, lease: Lease, key: bytes, ipv6: Binding6, now: float) -> None:
         """Store and replicate who the client of a running lease is, and where, without prolonging the lease."""

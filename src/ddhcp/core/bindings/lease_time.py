@@ -234,7 +234,7 @@ class LeaseTimes(Component):
 
     def _is_known_host(self, address: Address, now: float) -> bool:
         """Return whether all nodes know an address's reservation, so that none would give it to another client."""
-        if not self._context.has_partner and self._leases.plan.is_in_ranges(address):
+        if not self._context.has_had_partner and self._leases.plan.is_in_ranges(address):
             return False  # only partners keep the address for its former host when the reservation is removed
         return self._authority.is_reserved_everywhere(address, self._replica_sets.at(address), now)
 
@@ -310,7 +310,7 @@ class LeaseTimes(Component):
             return lease_s
         # A mesh owner may fail between a block's first lease and the announcement of the longer claim.
         context = self._context
-        is_short = not context.has_partner and not signals_leases(block.timeout_s, context.config.block_timeout_s)
+        is_short = not context.has_had_partner and not signals_leases(block.timeout_s, context.config.block_timeout_s)
         if not is_short and not self.is_capped(index, now):
             return lease_s
         return int(max(0, min(lease_s, block.certain_until - now, self._claims.member_s(now))))

@@ -114,7 +114,7 @@ class Absences(Component):
             absence.bypassed_until = now + context.claim_lifetime_s
         # A node with a partner is not fenced: its clock may merely have been stepped, and it may be its clients' only
         # server.
-        if stopped_s > context.claim_lifetime_s and not context.has_partner:
+        if stopped_s > context.claim_lifetime_s and not context.has_had_partner:
             for replicas in self._replica_sets.all():
                 if not all(peer.has_left for peer in replicas.peers):
                     self._replica_sets.fence(replicas, needs_all=context.config.has_registry)
@@ -225,7 +225,7 @@ class Absences(Component):
         # Version 0.4 counts a partner as down as soon as it has stopped.
         is_replaced = is_back_from_stop and not all(map(takes_handovers, partners))
         may_be_declared_down = bool(partners) and (is_long or is_replaced)
-        may_be_clone = cause is Cause.NEW_ADDRESS and context.has_partner
+        may_be_clone = cause is Cause.NEW_ADDRESS and context.has_had_partner
         if may_be_declared_down or may_be_clone:
             standing.wait(now)
             self.note_alive(now)

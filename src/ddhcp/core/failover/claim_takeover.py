@@ -177,7 +177,7 @@ class ClaimTakeover(Component):
             self._unannounced = []
             self._announcer.announce(taken, now)
             # The announcement is repeated. A mesh saves that if no former owner has failed, as at a clean reboot.
-            if self._may_be_contested or self._context.has_partner:
+            if self._may_be_contested or self._context.has_had_partner:
                 self._announcer.refresh_soon(now)
             else:
                 for block in taken:  # the former owner's last claim may cross this announcement

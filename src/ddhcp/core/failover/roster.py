@@ -235,7 +235,7 @@ class RosterExchange(Component):
 
     def _repeats_for_all(self) -> bool:
         has_news = bool(self._peers.retired or self._declared_at or self._context.transport.routed())
-        return has_news and (len(self._peers) <= FEW_PEERS or self._context.has_partner)
+        return has_news and (len(self._peers) <= FEW_PEERS or self._context.has_had_partner)
 
     def on_roster(self, message: Roster, sender: Peer, now: float) -> None:
         """Apply a peer's roster. Ignore that a node was declared down or retired if the node has been heard since."""

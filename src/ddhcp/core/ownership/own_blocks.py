@@ -119,7 +119,7 @@ class OwnBlocks(Component):
         block.is_resumed = True
         block.is_saved = True  # otherwise an ACK could overtake an announcement that waits for a commit
         self._table.set_expiry(block, max(now, stored.promised_until))
-        if stored.promised_until <= now and not self._context.has_partner:
+        if stored.promised_until <= now and not self._context.has_had_partner:
             self.hold_adopted(stored.index, now)  # another node may have adopted the block meanwhile
 
     def take_over(self, index: BlockIndex, now: float) -> None:
@@ -226,7 +226,7 @@ class OwnBlocks(Component):
                 self._replica_sets.resynchronise(replicas, now)  # this node may have been declared down
             self._context.count("swarm.blocks_fenced")
             self._context.log(logging.WARNING, "promise-lapsed", block=block.index)
-        self._claimer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
+        self._claimer.begin(blocks, now, SOON_GAP_S if self._context.has_had_partner else math.inf)
 
     def dismiss_pause(self, now: float) -> None:
         """Stop waiting for silent peers after a step of the wall clock that has turned out to be no pause."""

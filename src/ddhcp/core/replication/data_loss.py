@@ -64,14 +64,14 @@ class DataLoss(Component):
         """Return the lease store write that persists this node's identity and commit sequence number."""
         context = self._context
         link_address = context.transport.local if context.transport.has_moved else b""
-        node = StoredNode(context.address, context.node_id, self._sequence, context.has_partner, link_address)
+        node = StoredNode(context.address, context.node_id, self._sequence, context.has_had_partner, link_address)
         return SaveNode(replace(self._standing.stored(node), ledger=self._encoded_ledger, ledger_at=self._encoded_at))
 
     def save_ledger(self, now: float) -> None:
         """Store the ledger if it has changed, unless this node has always been on its own or in a mesh."""
         ledger = self._ledger
         context = self._context
-        is_kept = context.has_partner or bool(self._encoded_ledger)
+        is_kept = context.has_had_partner or bool(self._encoded_ledger)
         if ledger.is_unsaved and (is_kept or any(row.node != SELF for row in ledger.rows.values())):
             # The store need not list the reservations that all partners are known to have.
             hosts_known = [row.hosts_known_at for row in self._times.rows_with_leases(None, now) if row.is_partner]
@@ -152,7 +152,7 @@ class DataLoss(Component):
         In a mesh it is not if the wait is about to end anyway. Between partners it always is, because they also record
         losses outside the replica sets.
         """
-        return self._context.has_partner or now + TRANSIT_S < self._times.leases_end_at(None, index, lost_at)
+        return self._context.has_had_partner or now + TRANSIT_S < self._times.leases_end_at(None, index, lost_at)
 
     def recover(self, now: float, *, is_rolled_back: bool) -> None:
         """Rejoin all replica sets as a member that has lost its lease records."""
@@ -166,6 +166,6 @@ class DataLoss(Component):
         self._context.log(logging.WARNING, "store-outdated")
         for replicas in self._replica_sets.all():
             # A mesh node may be told late. Its new, unshared blocks must not be closed for a lease time from now.
-            is_new = not is_rolled_back and not replicas.peers and not self._context.has_partner
+            is_new = not is_rolled_back and not replicas.peers and not self._context.has_had_partner
             self._replica_sets.join(replicas, SELF, lost_at if is_new else now)
             self._replica_sets.resynchronise(replicas, now)

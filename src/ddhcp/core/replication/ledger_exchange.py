@@ -53,7 +53,7 @@ class LedgerExchange(Component):
         """
         if peer.is_in_mesh and not peer.partner_address:
             return False
-        if not self._context.has_partner:
+        if not self._context.has_had_partner:
             has_lost_store = any(row.is_replaced and row.node == SELF for row in self._ledger.rows.values())
             return has_lost_store and self._is_listed(peer)
         return bool(peer.partner_address) or len(self._peers) <= MAX_PARTNERS or self._is_listed(peer)

@@ -89,9 +89,9 @@ class Context:
 
     ``address``: this node's 16-byte identity. ``incarnation``: 8 random bytes that identify this run.
     ``link_up``, ``link_up_at``: whether and since when the server link counts as up.
-    ``has_carrier``: the link really works. A node with ``has_partner`` counts the link as up even without carrier,
+    ``has_carrier``: the link really works. A node that has had a partner counts the link as up even without carrier,
         since a dead partner takes down the carrier of a direct cable.
-    ``has_partner``: outlasts a partner's death and retirement. A mesh rule asks about the peer concerned instead.
+    ``has_had_partner``: outlasts a partner's death, and ends if the last partner turns out to be a mesh node.
     ``has_remote_peer``: a routed peer shares no client link with this node.
     ``can_commit``: writes to the lease store succeed. ``is_slow``: its disk or CPU delays answers by seconds.
     ``served``: the client links advertised in HELLO.
@@ -127,7 +127,7 @@ class Context:
         self.lease_time_s = config.lease_time_s
         self.longest_lease_s = min(self.lease_time_s, LONGEST_GRANT_S)
         self.longest_term_s = self.longest_grant_s = self.lease_time_s
-        self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
+        self.has_carrier = self.has_had_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
         self.is_slow = False
         self.commit_s = 0  # how long a commit takes, while the disk is slow
@@ -222,7 +222,7 @@ class Context:
     @property
     def is_muted(self) -> bool:
         """Whether this node sends nothing because it cannot commit, so that its partners take over from it."""
-        return not self.can_commit and self.has_partner
+        return not self.can_commit and self.has_had_partner
 
     def down_after_s(self, lease_s: int) -> int:
         """Return after how many seconds a silent peer is declared down in a subnet with that lease time."""

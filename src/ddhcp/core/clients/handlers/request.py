@@ -118,7 +118,7 @@ class RequestHandler(Component):
         That partner will ask this node for the address, so the address must stay set aside.
         """
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
-        return lease is not None and lease.address == exchange.requested and self._context.has_partner
+        return lease is not None and lease.address == exchange.requested and self._context.has_had_partner
 
     def handle(self, exchange: Exchange, now: float) -> None:
         """Answer a REQUEST from a client in the SELECTING, INIT-REBOOT, RENEWING or REBINDING state."""
@@ -226,7 +226,7 @@ class RequestHandler(Component):
             self._unclaimed.open_reserved(address, now)
         elif (
             is_renewal(request_type)
-            and self._context.has_partner
+            and self._context.has_had_partner
             and self._eligibility.policy_mismatch(exchange, address) is None
         ):
             self._unclaimed.open_for_belief(address, now)
