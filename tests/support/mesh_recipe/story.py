@@ -51,6 +51,7 @@ def play(village: Village, kind: type[Node]) -> None:
     connection = village.connect(phone)
     for node in (middle, uplink, far, middle):
         _step(f"The phone roams to node {node.number}")
+        phone.run(f"ping -n -c 4 {OUTSIDE}")  # a stay of 3 s; batman-adv announces a move only once a second
         phone.roam(node)
         assert any(phone.reaches(OUTSIDE) for _ in range(5)), "the mesh must not wait for its ARP entries to age"
         expect_alive(connection)
