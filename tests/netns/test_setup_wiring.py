@@ -46,6 +46,7 @@ def test_what_cannot_work_is_refused(switch: Switch) -> None:
         ip link set anygw addrgenmode none; ip link set anygw up; ip address add 10.0.128.2/17 dev anygw
     """)
     assert "eth0 is a port of the bridge br-client" in refusal(host, INIT)
+    assert "serve a macvlan" in refusal(host, "ddhcp init --mesh -c lan0 -i br-client")
     assert "write -c anygw -i br-client" in refusal(host, f"ddhcp join --mesh -c br-client -i anygw {TOKEN}")
     # The range ends the run after the warning.
     assert "like a mesh node" in refusal(host, "ddhcp init -c anygw -i br-client --range 10.9.0.1-10.9.0.9")

@@ -153,8 +153,8 @@ class FirstRun:
         """Raise :class:`StartError` unless a mesh node could reach the others on this server interface."""
         if any(name == link.interface.name for link in self._state.links):
             raise StartError(
-                "--mesh needs another interface towards the other nodes, such as -i bat0. Gateways that serve the "
-                "same clients need no --mesh"
+                "--mesh needs another interface towards the other nodes, as in `-c anygw -i br-client` of "
+                "how-to/mesh.md. Gateways that serve the same clients need no --mesh"
             )
         if get_interface(name) is None:
             raise StartError(f"there is no interface {name!r}; name the one towards the other nodes with -i")

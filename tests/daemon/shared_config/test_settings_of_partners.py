@@ -114,6 +114,12 @@ def test_a_file_that_overrides_a_shared_value_is_reported_on_all_servers(lan):
     assert said(lan).startswith("The shared options.dns-servers is overridden at cellar.")
 
 
+def test_a_server_that_is_no_gateway_may_override_this_server(lan):
+    reload(lan.servers[1], 'options.dns-servers = "10.0.0.53"')
+    lan.servers[0].ask("config-set", values={"dns-servers": "this-server"})
+    assert not said(lan)
+
+
 @pytest.mark.first_case_quick
 @pytest.mark.parametrize(("own", "is_declared_down"), [("", True), (NEVER, False)])
 def test_the_shared_timer_runs_on_each_server_without_one_of_its_own(lan, own, is_declared_down):

@@ -13,6 +13,7 @@ from ...console.phrases import counted, listed
 from ...core import Node
 from ...primitives.digests import blake2b
 from ...settings import Setting, Settings, failover, names, schema, scopes
+from ...settings.addresses import THIS_SERVER_WORD
 from ...swarm import KeyRing
 from ..cluster.evidence import Evidence
 from ..cluster.reports import LocalSetting, Report
@@ -61,6 +62,9 @@ def describe(manager: ConfigManager, keys: KeyRing | None, tokens: Tokens, *, ha
         is_shared = manager.is_enabled and not manager.effective.local.is_given(setting)
         found.append(LocalSetting(setting.key, _time_text(settings[setting]), is_shared=is_shared))
     accepted = {key.strip().lower() for key in settings[schema.MAY_DIFFER]}
+    # Beside several gateways, `ddhcp join` overrides "this-server" on a server that is no gateway.
+    shared = manager.effective.shared.values
+    accepted |= {key for key in manager.effective.overridden if THIS_SERVER_WORD in shared.get(key, "")}
     # A reservation that is overridden has a finding of its own.
     overridden = [x for x in manager.effective.overridden if not x.startswith(HOST_KEYS) and x.lower() not in accepted]
     overrides = [LocalSetting(key, _OVERRIDDEN) for key in sorted(overridden)[:MAX_OVERRIDES]]

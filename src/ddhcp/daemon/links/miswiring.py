@@ -28,18 +28,22 @@ def interface_faults(client_names: Sequence[str], server_name: str | None, *, is
         if server is not None:
             faults += _port_faults(server, "server interface (-i)", client_names if is_mesh else ())
         for client in clients:
-            faults += _port_faults(client, "client interface (-c)", ())
+            faults += _port_faults(client, "client interface (-c)", [server_name] if is_mesh and server_name else ())
         if is_mesh and server is not None and clients:
             faults += _swap_faults(clients[0], server)
     return faults
 
 
-def _port_faults(interface: Interface, role: str, mesh_clients: Sequence[str]) -> Iterator[Fault]:
+def _port_faults(interface: Interface, role: str, taken: Sequence[str]) -> Iterator[Fault]:
+    """``taken``: the interfaces that have the other role on a mesh node, which needs two."""
     kind, master = master_of(interface.index)
     subject = f"{interface.name} is a port of"
     remedy = f"make {master} the {role}"
-    if master in mesh_clients:  # a mesh node needs two interfaces
-        remedy += ", and serve a macvlan on it (-c) that has the nodes' common address, as in how-to/mesh.md"
+    if master in taken:
+        remedy = (
+            f"use {master} as the server interface (-i), and serve a macvlan on it (-c) that has the nodes' common "
+            "address, as in how-to/mesh.md"
+        )
     if kind in ("bridge", "bond"):
         yield Fault(f"{subject} the {kind} {master}, which takes all its packets; {remedy}", is_fatal=True)
     elif kind == "batadv" and interface.ipv4 is None:  # with an address, the port is meant to be a LAN as well
