@@ -6,6 +6,7 @@ The namespace "cables" has the bridge ``air`` between the nodes' mesh ports, and
 from __future__ import annotations
 
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -177,7 +178,7 @@ class Node(ABC):
         """Run commands as root in the clone, and return all that they print."""
         with self.network.entered():
             return self.machine.run(
-                "env", "-i", "PATH=/usr/sbin:/usr/bin", "sh", "-ec", f"exec 2>&1; cd {ROOT}\n{script}"
+                "env", "-i", "PATH=/usr/sbin:/usr/bin", "sh", "-ec", f"exec 2>&1; cd {shlex.quote(str(ROOT))}\n{script}"
             )
 
 
