@@ -9,8 +9,6 @@ Example: A and B have 10.0.0.1, while C and D share a LAN as 10.0.0.2 and 10.0.0
 
 from __future__ import annotations
 
-from typing import Final
-
 from ...primitives.identifiers import NO_ADDRESS, Address
 from ...swarm import ServedLink
 from ..compat.capabilities import is_mesh_node, joins_replica_sets
@@ -21,8 +19,6 @@ from ..pool import FIRST_SLOT
 from ..state.component import Component, State
 from .discovery import PeerDiscovery
 from .failure_detection import MAX_PARTNERS, FailureDetector, is_own_slot
-
-_MAC_SIZE: Final = 6
 
 
 def _ipv4(addresses: tuple[Address, ...]) -> set[Address]:
@@ -98,7 +94,7 @@ class Layout(Component):
 
     def _has_either_a_twin(self, peer: Peer, now: float) -> bool:
         """Return whether this node or a peer has a twin."""
-        if any(link.mac == self._context.node_id[:_MAC_SIZE] for link in self._links):
+        if any(self._context.is_server_link(link.mac) for link in self._links):
             return False  # the peers are heard on a client link, where equal addresses are a clone's mistake
         theirs = _ipv4(peer.client_addresses)
         unproven: Peer | None = None

@@ -162,6 +162,10 @@ class Context:
         self.address = self.transport.identity = address
         self.codec = self._make_codec()
 
+    def is_server_link(self, mac: bytes) -> bool:
+        """Return whether a client link is also the server link, with whose MAC address the node id begins."""
+        return mac == self.node_id[:6]
+
     def _make_codec(self) -> SwarmCodec:
         return SwarmCodec(self.node_id, self.pool.prefix, self.pool.prefix_len, self.pool.block_size)
 

@@ -57,7 +57,6 @@ MAX_MISSED: Final = 2  # after this many unanswered clients, a peer is skipped u
 RETRY_EVERY: Final = 64
 MAX_RELAY_PATHS: Final = 16384  # pairs of relay and partner; beyond that the oldest is learnt anew
 _DIGEST_SIZE: Final = 8
-_MAC_SIZE: Final = 6
 _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
 
@@ -160,9 +159,8 @@ class LoadBalancer(Component):
             self._exclude(addresses)
         for link in self._policies.links.values():
             # The HELLO shows that the peer is on a client link only if it has arrived there: if that link is also the
-            # server link, with whose MAC address the node id begins. on_server_selected() learns the other links.
-            is_server_link = link.mac == self._context.node_id[:_MAC_SIZE]
-            if is_server_link and any(_is_on(address, link) for address in addresses):
+            # server link. on_server_selected() learns the other links.
+            if self._context.is_server_link(link.mac) and any(_is_on(address, link) for address in addresses):
                 server.links.add(link.name)
             for entry in served:
                 if link.name in server.links and _is_on(entry.address, link):
