@@ -14,7 +14,7 @@ from ddhcp.console.errors import StartError
 from ddhcp.ctl import join_token
 from ddhcp.settings import Settings, combine, parse
 from ddhcp.settings.joining import join_flags
-from ddhcp.setup import gateways
+from ddhcp.setup import gateways, wiring_check
 from ddhcp.setup.arguments import build_parser, server_and_token
 from ddhcp.setup.dialogue import Dialogue
 from ddhcp.setup.first_policy import entries_of
@@ -155,3 +155,23 @@ def test_a_partner_needs_a_server():
 def test_a_container_takes_the_join_command_of_a_mesh():
     options = Variables({"DDHCP_JOIN": f"ddhcp join --mesh -c lan -i bat0 {TOKEN}"}, Instance("lan")).options
     assert (options.command, options.mesh, options.server, options.token) == ("join", True, None, TOKEN)
+
+
+@pytest.mark.parametrize(("flags", "lease_time"), [([], "1h"), (["--mesh"], "5m")])
+def test_a_mesh_gets_short_leases_by_default(monkeypatch, flags, lease_time):
+    monkeypatch.setattr("ddhcp.setup.policy_questions.candidate_links", list)
+    options = build_parser().parse_args(["init", "--dns=this-server", *flags])
+    link = Link(SimpleNamespace(name="eth0", ipv6=()), OWN, (OWN.ip,), (OWN.ip,))
+    policy, _ = choose_policy(options, QUIET, [link], Predecessor())
+    assert tomllib.loads(policy)["dhcp"]["lease-time"] == lease_time
+
+
+def test_the_default_answer_begins_no_second_mesh_on_a_link(monkeypatch):
+    monkeypatch.setattr("sys.stdin", io.StringIO("\n"))
+    monkeypatch.setattr(wiring_check, "_find_node", {"bat0": "fe80::1", "bat1": ""}.get)
+    dialogue = Dialogue(is_interactive=True)
+    wiring_check.confirm_other_mesh("bat1", dialogue)
+    with pytest.raises(StartError, match="cancelled"):
+        wiring_check.confirm_other_mesh("bat0", dialogue)
+    (warning,) = dialogue.warnings
+    assert "fe80::1" in warning

@@ -138,3 +138,16 @@ def test_space_is_low_before_the_disk_is_full(path):
     assert disk_space.free_bytes_if_low(path) is None
     path.with_name("syslog").write_bytes(bytes(37 << 20))
     assert disk_space.free_bytes_if_low(path) == shutil.disk_usage(path).free > 0
+
+
+def test_renewals_go_on_if_a_reader_has_delayed_the_growth_of_the_file(path):
+    with contextlib.closing(SqliteStore(path)) as store:
+        with contextlib.closing(sqlite3.connect(path)) as reader:
+            reader.execute("begin")
+            reader.execute("select * from block").fetchall()
+            store.commit([SaveLease(lease(address, bytes(255))) for address in range(1, 1000)])
+        store.commit([SaveLease(lease(address, bytes(255))) for address in range(1, 100)])
+        fill(path)
+        for number in range(1500):  # more than the log holds
+            store.commit([SaveLease(lease(1, b"%d" % number))])
+        assert not store.is_full

@@ -394,3 +394,19 @@ def test_a_slow_node_gives_up_on_silent_peers() -> None:
         router.authenticator.handshakes.run(START + second)
     assert router.locators.count(peers[9].address) == 3
     assert not router.authenticator.handshakes.is_busy
+
+
+def test_a_silent_peer_does_not_hold_up_the_other_handshakes() -> None:
+    router, peers = challenged_by_many()
+    handshakes = router.authenticator.handshakes
+    while peers[-1].address not in router.locators:
+        assert handshakes.deadline() < START + 60
+        handshakes.run(max(START, handshakes.deadline()))
+
+
+def test_a_peer_that_restarts_just_after_a_handshake_is_authenticated_again() -> None:
+    _, receiver = acquainted()
+    restarted = Side(b"a", epoch=b"r")
+    restarted.receive(receiver, receiver.seal(restarted))
+    assert converse(receiver, restarted) == [CLAIM]
+    assert receiver.receive(restarted, restarted.seal(receiver)) == [CLAIM]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ddhcp.core import events as e
 from ddhcp.core.state.internal_events import RecordsStored
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -104,3 +105,13 @@ def test_only_a_members_confirmation_counts(is_member: bool) -> None:
     sender = lan.nodes[1].inspect.address if is_member else bytes(16)
     lan.nodes[0]._components.ack_gate.on_stored(RecordsStored(sender, [unknown, section]), lan.now)
     assert lan.nodes[0].inspect.record(offer.yiaddr).is_pending != is_member
+
+
+def test_a_stopping_server_answers_without_waiting_for_a_silent_replica() -> None:
+    lan = VirtualLan(lead_time_s=900)
+    offer = offered(lan)
+    lan.partition()
+    lan.feed(0, e.Stop())
+    send(lan, c.REQUEST, offer)
+    lan.run_for(5)
+    assert granted(lan) == [900]

@@ -387,3 +387,15 @@ def test_a_known_long_lease_does_not_withhold_the_unused_blocks_of_a_dead_mesh_n
 
 def test_peer_down_in_a_mesh_does_not_wait_for_long_leases_that_have_expired():
     assert served_after_peer_down(2000, pause_s=2200, peer_down_after_s=NEVER) == 52
+
+
+def test_a_long_renewal_by_the_partner_counts_if_the_next_short_ack_is_lost():
+    lan = pair()
+    devices = lan.arrive(4, at=0)
+    set_lease_time(lan, WEEK_S)
+    assert lan.renew(devices, at=1) == {WEEK_S}
+    set_lease_time(lan, SHORT_S)
+    lan.run_for(SHORT_S / 2)  # to the first server, the next request looks like the renewal of its own short lease
+    assert lan.renew(devices, at=0) == {SHORT_S}
+    lan.kill(1)
+    assert served_after_retiring(lan, 1) == SIZE - 4

@@ -228,3 +228,18 @@ def test_a_replica_on_an_island_recruits_others_only_for_a_lease_that_still_runs
     mesh.split(holders[-1], *outsiders)
     mesh.run_for(1200)
     assert sum(device.address in mesh.disks[node].leases for node in outsiders) == copies
+
+
+def test_a_node_that_joined_in_a_split_can_use_the_islands_share_afterwards():
+    config = replace(MESH, pool=Pool(0x0A000000, 27, 4), lease_time_s=900)
+    mesh = VirtualMesh(2, config)
+    mesh.split(1)
+    mesh.run_for(200)
+    mesh.add(Node(config, random.Random(5)))
+    mesh.reboot(2, 1, is_clean=False, has_disk=False)
+    mesh.live(20)
+    mesh.split()
+    mesh.live(40)
+    mesh.arrive(*[2] * 27)
+    mesh.live(30)
+    assert len(mesh.held()) == 27

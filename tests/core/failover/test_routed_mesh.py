@@ -9,7 +9,7 @@ from ddhcp.core.failover import roster
 from ddhcp.core.identity import transport
 from ddhcp.core.membership.discovery import FEW_PEERS
 from ddhcp.daemon.health.redundancy import redundancy_findings
-from support.moving_lan import link_local
+from support.moving_lan import link_local, routed_address
 from support.routed_mesh import RoutedMesh
 
 
@@ -106,3 +106,25 @@ def test_a_node_that_returns_with_a_new_identity_needs_no_further_room(full_mesh
     mesh.live(20)
     assert "too-many-routed" not in findings(mesh, 2)
     assert len(logged(mesh, 2, "peer-up")) == 2
+
+
+@pytest.mark.interpreted
+def test_a_new_neighbour_on_the_link_needs_no_room(full_mesh):
+    mesh = full_mesh
+    mesh.links.update([(0, 3), (1, 3), (2, 3)])
+    last = mesh.join()
+    mesh.live(20)
+    assert mesh.keeps_address(1, last)
+
+
+@pytest.mark.interpreted
+def test_a_node_that_returns_at_a_new_address_needs_no_further_room(full_mesh, monkeypatch):
+    mesh = full_mesh
+    mesh.arrive(2, gap_s=10)
+    mesh.stopped.add(2)
+    mesh.run_for(400)
+    addresses = [routed_address(0), routed_address(1), routed_address(2)[:-2] + b"\x99\x03"]
+    monkeypatch.setattr("support.routed_mesh.routed_address", addresses.__getitem__)
+    mesh.stopped.clear()
+    mesh.live(20)
+    assert mesh.keeps_address(1, 2)

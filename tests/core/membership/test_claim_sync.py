@@ -208,3 +208,14 @@ def test_a_bystander_asks_for_no_claims_when_a_block_changes_its_owner(silent_s:
         swarm.run_for(wait_s)
         heard.append(swarm.nodes[0].statistics().get("mcast.send_sync", 0) - before)
     assert not heard[1]
+
+
+def test_a_slow_node_asks_again_only_when_it_has_read_its_queue() -> None:
+    swarm = VirtualSwarm(1, CONFIG)
+    swarm.run_for(0.6)
+    claim = SwarmCodec(b"\xff" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size).update_claim([(7, 60)])
+    swarm.feed(0, e.SwarmReceived(claim, UNKNOWN_PEER, True, waited_s=5))
+    swarm.run_for(5)
+    assert swarm.nodes[0].statistics()["mcast.send_sync"] == 1
+    swarm.run_for(10)
+    assert swarm.nodes[0].statistics()["mcast.send_sync"] > 1

@@ -226,3 +226,14 @@ def test_a_large_directory_forgets_the_clients_in_free_blocks_only():
             directory.register(visitor, former)
         assert sum(directory.address_of(0, visitor) is not None for visitor in visitors) < 2200
     assert offered(swarm, 1, client, within_s=0.8) == address
+
+
+def test_an_address_that_goes_to_another_client_is_listed_for_that_client_alone():
+    directory = settled(1).nodes[0]._components.directory
+    address = POOL.first_address(3)
+    directory.register(chaddr(1), address)
+    directory.register(chaddr(2), address)
+    assert directory.address_of(0, chaddr(1)) is None
+    directory.register(chaddr(1), address + 1)
+    directory.register(chaddr(2), address)
+    assert [directory.address_of(0, chaddr(client)) for client in (1, 2)] == [address + 1, address]

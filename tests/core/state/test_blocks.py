@@ -78,3 +78,15 @@ def test_table_counters_match_the_block_states(steps: list[tuple[int, BlockEvent
 def test_a_pool_of_unusable_addresses_is_rejected(prefix: int) -> None:
     with pytest.raises(PoolError, match="no addresses that a host may use"):
         Pool(prefix, 8, 32)
+
+
+def test_a_claim_is_confirmed_only_to_its_owner_and_only_while_it_runs() -> None:
+    """A former owner would take the confirmation as proof that it was never suspended."""
+    table = BlockTable(POOL)
+    former = b"f" * 16
+    owner = b"o" * 16
+    for node in (former, owner):
+        table.enter_claim(table.apply(3, BlockEvent.CLAIMED_BY_STRONGER), node[:8], node, 600, now=1000)
+    assert table.confirms(3, owner, now=1010)
+    assert not table.confirms(3, former, now=1010)
+    assert not table.confirms(3, owner, now=1600)
