@@ -196,6 +196,21 @@ def test_probes_of_a_dead_node_back_off_and_a_replacement_follows() -> None:
     assert mesh.storing(address) == [0, 1, 2, 3]
 
 
+def test_a_node_that_is_heard_again_is_regained_although_the_next_probe_is_lost() -> None:
+    mesh = settled(2, [0], replace(QUIET, block_timeout_s=1800))
+    mesh.cut = lambda sender, receiver: sender == 0
+    mesh.arrive(0)
+    mesh.live(700)  # the probes of both nodes have backed off
+    mesh.take_packets()
+    while not any(x.sender == 1 for x in mesh.take_packets()):
+        mesh.live(1)
+    mesh.live(10)
+    mesh.split()
+    mesh.logs.clear()
+    mesh.live(35)
+    assert (0, "peer-reachable") in [(node, log.event) for node, log in mesh.logs]
+
+
 def test_a_renewal_costs_one_packet_for_each_replica_whose_copy_never_expires() -> None:
     mesh = settled(3, [0], QUICK)
     (address,) = mesh.held().values()

@@ -467,7 +467,8 @@ class Channels(Component):
         if not self.is_watched(peer):
             return math.inf
         if peer.is_unreachable:
-            doubled_s = 2 * (channel.sent_at - peer.failed_at)  # exponential backoff
+            # Exponential backoff from the last sign of life: on a lossy path, one probe often misses a live peer.
+            doubled_s = 2 * (channel.sent_at - max(peer.failed_at, peer.heard_at))
             return channel.sent_at + min(MAX_MESH_PROBE_S, max(MIN_MESH_PROBE_S, doubled_s))
         # A reachable mesh node announces its claims three times per claim lifetime. Probe it once it misses that.
         return max(peer.heard_at, channel.sent_at) + min(MAX_MESH_SILENCE_S, context.claim_lifetime_s / 3 + TRANSIT_S)
