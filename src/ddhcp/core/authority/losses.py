@@ -411,7 +411,7 @@ class Losses(Component):
         ledger = self._ledger
         for row in list(ledger.rows.values()):
             peer = self._peers.get(row.node)
-            if peer is None or not peer.is_in_mesh or peer.partner_address:
+            if peer is None or not peer.is_only_mesh_node:
                 continue
             if not row.is_replaced or now >= self._times.leases_end_at(row, None, row.lost_at()):
                 del ledger.rows[row.identifier]

@@ -170,6 +170,11 @@ class Peer:
         self.refreshes += 1
         self.claims_at = now
 
+    @property
+    def is_only_mesh_node(self) -> bool:
+        """Whether the peer is in a mesh, and any failover partnership with it has ended."""
+        return self.is_in_mesh and not self.partner_address
+
     def log_fields(self) -> dict[str, object]:
         """Return the log fields that identify this peer."""
         name: dict[str, object] = {"name": self.name} if self.name else {}

@@ -51,7 +51,7 @@ class LedgerExchange(Component):
 
         A joining server replicates before it has the client link that makes it a partner.
         """
-        if peer.is_in_mesh and not peer.partner_address:
+        if peer.is_only_mesh_node:
             return False
         if not self._context.has_had_partner:
             has_lost_store = any(row.is_replaced and row.node == SELF for row in self._ledger.rows.values())
@@ -106,6 +106,6 @@ class LedgerExchange(Component):
         if theirs is None:
             self._context.count("swarm.drop.extension-malformed")
             return
-        if channel.peer.partner_address or not channel.peer.is_in_mesh:
+        if not channel.peer.is_only_mesh_node:
             self._losses.merge(theirs, channel.peer, now, is_rolled_back=channel.is_behind)
         channel.has_named_store = True

@@ -166,7 +166,7 @@ class ConfigManager:
         if not inactive:
             return ""
         key = max(inactive, key=lambda each: (self.shared.records[each].version, each))
-        more = f", nor are {len(inactive) - 1} more" if len(inactive) > 1 else ""
+        more = f", nor {'are' if len(inactive) > 2 else 'is'} {len(inactive) - 1} more" if len(inactive) > 1 else ""
         return f"{key} is not in force ({inactive[key]}){more}"
 
     # --- reloading the local file ---------------------------------------------------------------
