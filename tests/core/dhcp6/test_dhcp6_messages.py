@@ -6,6 +6,7 @@ import pytest
 
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.clients.dhcp6 import holders
 from ddhcp.core.clients.dhcp6.holders import MAX_IAS_PER_CLIENT
 from ddhcp.core.policy import ClientClass, Network, Policy, PrefixPool, Profile, Reservation, Subnet, Subnet6
 from ddhcp.dhcp6 import Ia, IaLease, Message, Relay
@@ -393,3 +394,20 @@ def test_a_client_gets_a_unique_local_and_a_global_address(servers):
         assert [(each.kind, each.status) for each in client.reply.ias] == [(NA, None)]
     assert [each.status for each in late.send(c.RELEASE).ias] == [c.STATUS_SUCCESS]
     assert {arguments[1] for _, arguments in lan.hooks if arguments[0] == "release6"} == set(late.held)
+
+
+@pytest.mark.interpreted
+def test_departed_clients_leave_the_count_of_leases_and_present_ones_keep_their_limit(monkeypatch):
+    monkeypatch.setattr(holders, "FEW_COUNTED", 2)
+    lan = server()
+    greedy = lan.client()
+    greedy.ias = [Ia(NA, iaid) for iaid in range(MAX_IAS_PER_CLIENT)]
+    held = greedy.boot()
+    for _ in range(40):
+        visitor = lan.client()
+        assert visitor.boot()
+        visitor.send(c.RELEASE)
+    assert len(lan.nodes[0]._components.dhcp6.associations.holders._of_duids.by_holder) < 10
+    assert greedy.renew() == held
+    greedy.ias = [Ia(NA, MAX_IAS_PER_CLIENT)]
+    assert greedy.boot() == []

@@ -9,7 +9,7 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.daemon.alerts import new_devices, service
 from ddhcp.daemon.alerts.episodes import NEW_DEVICE, Alert
-from ddhcp.daemon.alerts.known_devices import KNOWN_FOR_S, Sighting, load, save
+from ddhcp.daemon.alerts.known_devices import FEW_KNOWN, KNOWN_FOR_S, KnownDevices, Sighting, load, save
 from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_DEVICES, Outbox
 from ddhcp.dhcp import constants as c
@@ -233,3 +233,16 @@ def test_devices_are_told_apart_as_their_leases_are(site):
     assert site.wait() == ["2 new devices"]
     assert '"stranger" (B8:27:EB:00:00:01), Raspberry' in site.inbox[0].body
     assert '"database" (id:64:62)' in site.inbox[0].body
+
+
+def test_visitors_displace_only_devices_that_have_long_been_away():
+    known = KnownDevices({})
+    crowd = [f"crowd {number}" for number in range(FEW_KNOWN + 2000)]
+    assert all(known.note(device, 0) for device in ("laptop", *crowd))
+    assert not any(known.note(device, 20 * 86400) for device in crowd), "a large site's holiday displaces nobody"
+    for day in range(20, 85):
+        if day % 10 == 0:
+            assert not known.note("laptop", day * 86400)
+        for number in range(200):
+            known.note(f"visitor {day} {number}", day * 86400)
+    assert len(known.sightings) <= FEW_KNOWN + 1

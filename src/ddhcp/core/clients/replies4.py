@@ -21,7 +21,7 @@ from ..policy import INFINITE_LEASE_S, Broadcast
 from ..pool import dotted
 from ..state.component import Component, State
 from ..state.lease import Lease
-from ..state.limits import remember
+from ..state.limits import remember, sweep
 from .exchange import Exchange
 from .renewal_cache import CachedRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
@@ -151,7 +151,7 @@ class Replies4(Component):
         super().__init__(state)
         self.policies = policies
         self._random = self._context.rng.random
-        self.timers: OrderedDict[int, tuple[float, int, int]] = OrderedDict()
+        self.timers: OrderedDict[Address, tuple[float, int, int]] = OrderedDict()
 
     def offer(self, exchange: Exchange4, address: Address, lease_s: int, now: float) -> None:
         """Send a DHCPOFFER."""
@@ -221,12 +221,16 @@ class Replies4(Component):
             link=exchange.link, **_relay_log_fields(exchange.request),
         )  # fmt: skip
 
+    def _has_ended(self, address: Address, timers: tuple[float, int, int]) -> bool:
+        return self._leases.binding(address) is None
+
     def _send_offer_or_ack(
         self, exchange: Exchange4, kind: int, address: Address, lease_s: int, now: float, *, is_rapid: bool = False
     ) -> None:
         """Send an OFFER or ACK. For a repeated renewal, the cached ACK is reused with a new xid, T1 and T2."""
         t1_s, t2_s = timers_s(exchange.policy, lease_s, self._random() * TIMER_JITTER * lease_s)
         if self._context.config.policy.leasequery_sources and kind == c.ACK:
+            sweep(self.timers, self._has_ended)
             remember(self.timers, address, (now, t1_s, t2_s), MAX_REMEMBERED)
         renewal = exchange.renewal
         template = renewal.find_answer(exchange.policy, address, lease_s) if renewal is not None else None

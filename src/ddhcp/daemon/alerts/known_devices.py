@@ -20,6 +20,9 @@ from ...system.durable_files import replacing
 from ..runtime.files import read_text
 
 MAX_KNOWN: Final = 100_000  # the device that was seen longest ago is evicted
+FEW_KNOWN: Final = 8192  # about 2.5 MB; beyond these, new devices displace departed ones
+DEPARTED_S: Final = 7 * 86400.0
+DISPLACED: Final = 2  # by each new device, so that the list shrinks after a crowd has left
 KNOWN_FOR_S: Final = 90 * 86400.0  # a device is forgotten this long after its last lease
 # A device's time is updated at most this often, so that most renewals cause no write to the file.
 RESOLUTION_S: Final = 86400.0
@@ -78,10 +81,18 @@ class KnownDevices:
     def note(self, device: str, at: float) -> bool:
         """Remember that a device had a lease at a time. Returns whether it was unknown."""
         before = self.sightings.get(device)
+        if before is None:
+            self._displace_departed(at)
         if before is None or at >= before.last_at + RESOLUTION_S:
             first_at = int(at) if before is None else before.first_at
             self._set(device, Sighting(first_at, last_at=int(at)))
         return before is None
+
+    def _displace_departed(self, at: float) -> None:
+        """Forget the devices that were seen longest ago. The file keeps their rows until it is mostly outdated."""
+        for _ in range(min(DISPLACED, len(self.sightings) - FEW_KNOWN)):
+            if at > next(iter(self.sightings.values())).last_at + DEPARTED_S:
+                self.sightings.popitem(last=False)
 
     def note_announced(self, device: str, at: float) -> None:
         """Remember that no server has to announce a device any more."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 import time
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
@@ -23,6 +24,7 @@ from ...core.ipv6.prefix import BITS
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease, StoredPast
+from ...core.state.limits import remember, sweep
 from ...dhcp import suboptions
 from ...primitives.identifiers import Address, NodeIdentity
 from ...store.history import HistoryRow
@@ -52,7 +54,7 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
-        self._written: dict[Address, tuple[bytes, float]] = {}  # address -> holder and time of the last write
+        self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()  # holder and time of the last write
         self._prune_at = math.inf
         self._predating = LeaseScan(node)  # of the leases that were running when the history was turned on
 
@@ -123,9 +125,8 @@ class HistoryRecorder:
         written_for, written_at = self._written.get(address, (b"", 0.0))
         if written_for == mac and 0 <= at - written_at < WRITE_INTERVAL_S:  # negative after a step of the clock
             return
-        self._written[address] = (mac, at)
-        if len(self._written) > MAX_CACHED_WRITES:
-            del self._written[next(iter(self._written))]
+        sweep(self._written, lambda _, written: at >= written[1] + WRITE_INTERVAL_S)
+        remember(self._written, address, (mac, at), MAX_CACHED_WRITES)
         # This node sees the end of its own leases. For another node's lease, it can only estimate the end.
         is_own = self._node.inspect.lease(address) is not None
         self._save(_appending(StoredPast(address, mac, at, until=None if is_own else self._estimate_end(address, at))))

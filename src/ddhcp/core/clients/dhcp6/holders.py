@@ -7,6 +7,7 @@ and a machine. An IA is named by its ``identity``, and an address or prefix by i
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Callable
 from typing import Final
 
 from ....dhcp import keys
@@ -14,23 +15,30 @@ from ....primitives.identifiers import Address
 from ...records import StoredLease
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, HELD
+from ...state.limits import sweep
 from .transaction import Association, Transaction
 
 MAX_IAS_PER_CLIENT: Final = 16  # one DUID may have this many addresses, and as many prefixes
-# The IAs that are tracked by DUID, and again by machine. Beyond that, the least recently seen holder is forgotten.
+# The IAs that are tracked by DUID, and again by machine. Beyond that, a holder is forgotten.
 MAX_COUNTED: Final = 32768
+# Beyond these, departed holders are forgotten. The margin lets the record of a lease at another server arrive first.
+FEW_COUNTED: Final = 512
 
 
 class _Tally:
-    """For each holder, the slot of each of its IAs. A lease that has ended stays listed until the limit is checked."""
+    """For each holder, the slot of each of its IAs. A lease that has ended may stay listed for a while."""
 
-    def __init__(self) -> None:
+    def __init__(self, has_departed: Callable[[bytes, dict[bytes, Address]], bool]) -> None:
         self.by_holder: OrderedDict[bytes, dict[bytes, Address]] = OrderedDict()
         self._count = 0
+        self._has_departed = has_departed
 
     def add(self, holder: bytes, identity: bytes, slot: Address) -> None:
         slots = self.by_holder.get(holder)
         if slots is None:
+            if len(self.by_holder) > FEW_COUNTED:
+                for ended in sweep(self.by_holder, self._has_departed):
+                    self._count -= len(ended)
             slots = self.by_holder[holder] = {}
         else:
             self.by_holder.move_to_end(holder)
@@ -53,8 +61,8 @@ class Holders(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._of_duids = _Tally()
-        self._of_devices = _Tally()
+        self._of_duids = _Tally(self._has_departed)
+        self._of_devices = _Tally(self._has_departed)
 
     def restore(self, rows: list[StoredLease]) -> None:
         """Count the stored leases of slots."""
@@ -89,14 +97,21 @@ class Holders(Component):
             return False
         others = 0
         for identity, slot in list(slots.items()):
-            lease = self._leases.at(slot)
-            if lease is None or lease.identity != identity or lease.state not in ASSIGNED:
+            if not self._is_assigned(identity, slot):
                 tally.remove(holder, identity)
             elif identity == wanted:
                 return False  # this IA has a slot already, and takes no further one
             elif keys.ia_kind(identity) == keys.ia_kind(wanted):
                 others += 1
         return others >= limit
+
+    def _is_assigned(self, identity: bytes, slot: Address) -> bool:
+        """Return whether a slot is offered or leased to an IA."""
+        lease = self._leases.at(slot)
+        return lease is not None and lease.identity == identity and lease.state in ASSIGNED
+
+    def _has_departed(self, holder: bytes, slots: dict[bytes, Address]) -> bool:
+        return not any(self._is_assigned(identity, slot) for identity, slot in slots.items())
 
     def has_lease(self, device: bytes) -> bool:
         """Return whether a machine is known to hold a lease."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import socket
 import struct
+import time
 from typing import Final
 
 from ....dhcp6.constants import RELAY_FORWARD, SERVER_PORT
@@ -16,9 +17,10 @@ from ..client_link import enlarge_buffer
 from ..datagrams import Slots
 from ..taps import BYTE, HALF, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 
-# The size of each of two dictionaries; when the recent one is full, it replaces the older one. This is more than the
-# UDP socket's buffer holds.
+# The size of each of two dictionaries; when the recent one is full or old, it replaces the older one. This is more than
+# the UDP socket's buffer holds.
 MAX_REMEMBERED: Final = 16384
+REMEMBERED_S: Final = 600.0  # far longer than a message waits for its reply
 _BATCH: Final = 256
 _SOURCE_ADDRESS: Final = struct.Struct("8x16s")  # the start of an IPv6 header
 _SOURCE_MAC: Final = struct.Struct("12x6s2x")  # struct sockaddr_ll
@@ -40,6 +42,7 @@ class FrameSources:
         self._slots = Slots(_BATCH, _SOURCE_ADDRESS.size, _SOURCE_MAC.size)
         self._recent: dict[bytes, bytes] = {}
         self._older: dict[bytes, bytes] = {}
+        self._replace_at = 0.0
 
     def learn(self) -> None:
         """Record the sources of the pending frames. The frame of every datagram read so far has already arrived."""
@@ -51,7 +54,8 @@ class FrameSources:
                 return
             if not count:
                 return
-            if len(self._recent) >= MAX_REMEMBERED:
+            if len(self._recent) >= MAX_REMEMBERED or time.monotonic() >= self._replace_at:
+                self._replace_at = time.monotonic() + REMEMBERED_S
                 self._older = self._recent
                 self._recent = {}
             addresses = list(_SOURCE_ADDRESS.iter_unpack(slots.payload[: count * _SOURCE_ADDRESS.size]))
