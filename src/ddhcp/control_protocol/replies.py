@@ -513,7 +513,7 @@ class History(TypedDict):
 class DecisionFields(TypedDict):
     ago_s: Annotated[float, "Time since the last occurrence", Keywords(minimum=0)]
     times: Annotated[Positive, "Consecutive occurrences"]
-    message: Annotated[str, "DHCP message type, or RENEWLEASE if a peer forwarded the request"]
+    message: Annotated[str, "DHCP message type, TYPE_N if unknown, or RENEWLEASE if a peer forwarded the request"]
     outcome: str
     reason: Annotated[str, "Stable identifier; may be empty"]
     why: Annotated[str, "Human-readable reason"]

@@ -90,6 +90,8 @@ def test_each_readable_request_that_gets_no_answer_is_explained(lived_in):
         ("(giaddr) is no unicast address", DISCOVER, {"giaddr": b"\xff" * 4}),
         ("longer than 255 bytes", DISCOVER + long_id, {}),
         ("too busy", DISCOVER, {"waited_s": 60.0}),
+        ("messages of that type", bytes((c.OPT_MESSAGE_TYPE, 1, 42)), {}),
+        ("messages of that type", bytes((c.OPT_MESSAGE_TYPE, 1, c.OFFER)), {}),
         ("BOOTP client is served only if", b"", {}),
     ]:
         assert send(lived_in, options, **further) == []
@@ -101,13 +103,23 @@ def test_each_readable_request_that_gets_no_answer_is_explained(lived_in):
     assert len(send(lived_in, b"")) == 1
 
 
+@pytest.mark.parametrize(
+    ("event", "words"), [(e.Stop(), "server is stopping"), (e.StoreHealth(False), "cannot write to its disk")]
+)
+def test_so_is_a_request_that_the_server_cannot_serve(lived_in, event, words):
+    lived_in.cut = lambda sender, receiver: True  # a stopping server waits for its partner
+    lived_in.feed(0, event)
+    assert send(lived_in, DISCOVER) == []
+    assert words in said(lived_in.servers[0], "refused")
+
+
 def test_so_is_a_dhcpv6_request(lived_in):
     server = lived_in.servers[0]
 
-    def explanation_after(kind, *, is_multicast=True):
-        request = dhcp6.Message(kind, 1)
+    def explanation_after(kind, *, is_multicast=True, options=()):
+        request = dhcp6.Message(kind, 1, dict(options))
         request.options[c6.OPT_CLIENT_ID] = b"\0\3\0\1" + TABLET.mac
-        request.ias = [] if kind == c6.INFORMATION_REQUEST else [dhcp6.Ia(c6.OPT_IA_NA, 1)]
+        request.ias = [dhcp6.Ia(c6.OPT_IA_NA, 1)] if kind in (c6.SOLICIT, c6.REQUEST, c6.RENEW) else []
         lived_in.nodes[0].handle(
             e.Dhcp6Received("client0", request.encode(), 0xFE80 << 112 | 9, 546, is_multicast), lived_in.now
         )
@@ -115,8 +127,15 @@ def test_so_is_a_dhcpv6_request(lived_in):
 
     assert "must use multicast" in explanation_after(c6.SOLICIT, is_multicast=False)
     assert "lacks the Server Identifier" in explanation_after(c6.REQUEST)
+    assert "messages of that type" in explanation_after(99)
+    assert "Confirm names no address" in explanation_after(c6.CONFIRM)
+    assert "a registration must name an address" in explanation_after(c6.ADDR_REG_INFORM)
+    registration = {c6.OPT_IA_ADDRESS: b"\x20" * 24}
+    assert "not sent from the address" in explanation_after(c6.ADDR_REG_INFORM, options=registration)
     server.ctl("deny", MAC)
     assert "was not served: the configuration denies" in explanation_after(c6.INFORMATION_REQUEST)
     server.ctl("deny", "--remove", MAC)
     assert "was not served: the configuration denies" not in explanation_after(c6.INFORMATION_REQUEST)
     assert [row["reason"] for row in server.json("refused")["refused"]] == ["no-server-id"]
+    assert "meant for another server" in explanation_after(c6.RENEW, options={c6.OPT_SERVER_ID: b"\0\4other"})
+    assert server.json("refused")["refused"] == []

@@ -155,8 +155,9 @@ class Exchanges(Component):
         return partial(self._continue, exchange, step)
 
     def _continue(self, exchange: Exchange, step: Callable[[Exchange, float], None], now: float) -> None:
-        current = None if self._context.stopping else exchange.refreshed()
-        if current is not None:
+        if self._context.stopping:
+            exchange.on_ignored("stopping", NO_ADDRESS, now)
+        elif (current := exchange.refreshed()) is not None:
             step(current, now)
 
     def resumed(self, request: ClientRequest) -> Exchange | None:

@@ -47,7 +47,6 @@ from .subnets.client_policy import PolicyResolver
 
 FOREIGN_SERVER_LOG_S: Final = 60.0  # interval between warnings about another DHCP server
 _BOOTP_SIGNS: Final = ("bootp", "bad-cookie")  # the reasons for which a BOOTP request fails to parse as DHCP
-_CLIENT_TYPES: Final = frozenset((0, *c.REQUEST_TYPES))  # 0: BOOTP, or an invalid option 53
 MAX_QUEUED_S: Final = 30.0  # older messages are dropped; the client has retransmitted or moved on
 
 
@@ -297,11 +296,12 @@ class Server(Component):
         except DecodeError:
             return
         is_search = request.options.get(c.OPT_VENDOR_CLASS) == c.SEARCH_VENDOR_CLASS
-        is_from_client = request.op == c.BOOTREQUEST and request.message_type in _CLIENT_TYPES and not is_search
+        kind = request.message_type
+        is_from_client = request.op == c.BOOTREQUEST and kind != c.LEASEQUERY and not is_search
         mac = event.data[CHADDR_AT : CHADDR_AT + c.ETHERNET_ADDRESS_SIZE]  # hlen itself may be what is wrong
         if is_from_client and any(mac):
             chaddr = mac + bytes(c.CHADDR_SIZE - len(mac))
-            message = c.MESSAGE_TYPE_NAMES.get(request.message_type, "BOOTP")
+            message = c.MESSAGE_TYPE_NAMES.get(kind, f"TYPE_{kind}") if kind else "BOOTP"
             self._decisions.note(chaddr, now, message, "ignored", reason)
             self._decisions.note_name(chaddr, request.name)
 
@@ -341,8 +341,8 @@ class Server(Component):
         """Resume the client requests that waited for address block ``index`` to get an owner."""
         for exchange in self._exchanges.take_awaiting(index):
             if self._context.stopping:
-                return
-            if exchange.is_discover:
+                exchange.on_ignored("stopping", NO_ADDRESS, now)
+            elif exchange.is_discover:
                 self._discovers.handle(exchange, now)
             else:
                 self._requests.handle(exchange, now)
@@ -361,5 +361,5 @@ class Server(Component):
         """Answer the DISCOVERs whose load balancing delay is over."""
         for exchange in self._admission.take_deferred(now):
             current = exchange.refreshed()
-            if current is not None and self._admission.check_rate(current, "discover-rate", now):
+            if current is not None and self._admission.admit_allocation(current, now):
                 self._discovers.handle(current, now)

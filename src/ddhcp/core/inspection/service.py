@@ -19,7 +19,7 @@ from ..membership.foreign_servers import ForeignServerView
 from ..membership.rivals import RivalView
 from ..pool import FIRST_SLOT
 from ..state.component import Component
-from ..state.decision_log import Decision
+from ..state.decision_log import NO_IAID, Decision
 from ..state.lease import LEASED
 from ..state.outcomes import SAME_ATTEMPT_S, Attempts, Contest
 from ..wiring import Components
@@ -33,13 +33,14 @@ REFUSED_WITHIN_S: Final = 3600.0  # a DHCPv6 client may wait as long before it a
 MAX_LOOKUPS: Final = 32  # clients looked up in the lease table per list; each takes time for every subnet
 
 _MAC_SIZE: Final = 6
+_ADDRESS_REQUESTS: Final = ("DISCOVER", "REQUEST", "BOOTP")
 
 # Reasons for silence that lie with this node, not with the client.
 _CANNOT_SERVE: Final = frozenset({"no-free-address", "reservation-unavailable", "too-many-waiting", "not-promised"})
 SHORTAGE_OVER: Final = "shortage-over"
 NO_ADDRESS_REASONS: Final = frozenset({"no-free-address", "too-many-waiting"})
 # Reasons for silence towards another server's client. If that server does not answer, a DISCOVER follows.
-LEFT_TO_OTHERS: Final = frozenset({"other-server-chosen", "not-ours"})
+LEFT_TO_OTHERS: Final = frozenset({"other-server-chosen", "for-other-server", "not-ours"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +84,8 @@ class ServiceView:
 
 
 def _is_refusal(decision: Decision) -> bool:
-    wants_address = decision.message in ("DISCOVER", "REQUEST", "BOOTP") and decision.reason not in LEFT_TO_OTHERS
+    may_want_address = decision.message in _ADDRESS_REQUESTS or decision.reason == "message-type"
+    wants_address = may_want_address and decision.reason not in LEFT_TO_OTHERS
     return wants_address and decision.outcome in ("ignored", "refused", "waiting")
 
 
@@ -127,9 +129,9 @@ class ServiceInspection(Component):
         refusals: dict[bytes, tuple[bytes, Decision]] = {}
         served: set[bytes] = set()  # a DHCPv6 client counts as served if any of its IAs is
         for chaddr, decision in self._decisions.since(now - REFUSED_WITHIN_S):
-            if decision.message == "INFORMATION_REQUEST":  # says nothing about the client's addresses
-                continue
             client = self._slots.client(chaddr)
+            if client is not None and client.iaid == NO_IAID and decision.message not in _ADDRESS_REQUESTS:
+                continue  # the message says nothing about the client's addresses
             device = chaddr if client is None else client.duid
             mac = chaddr[:_MAC_SIZE] if client is None else client.mac
             if not _is_refusal(decision) or self._is_served_by_peer(chaddr, decision):

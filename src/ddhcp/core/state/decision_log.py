@@ -15,6 +15,7 @@ FEW_CLIENTS: Final = 2048  # beyond these, that client is evicted once it has de
 DEPARTED_S: Final = 3600.0  # after its last message, or the end of the lease that it got
 KEPT_PER_CLIENT: Final = 8  # decisions; some 150 bytes each, so that all together stay below 6 MB
 MAX_NAME_BYTES: Final = 64
+NO_IAID: Final = 0xFFFFFFFF  # of the made-up IA under which DHCPv6 messages without an IA are recorded
 DISCOVERED_WITHIN_S: Final = 60.0  # a client's REQUEST for an offer follows its DISCOVER within this time
 
 

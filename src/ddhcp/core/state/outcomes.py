@@ -21,7 +21,7 @@ SAME_ATTEMPT_S: Final = 1.0  # one message leads to several decisions, and may a
 # The reasons for which a client that is entitled to an answer gets none. Any other silence is due to the policy, or to
 # an error of the client.
 _UNANSWERED: Final = frozenset(
-    {"too-many-waiting", "not-promised", "owner-unknown", "discover-rate", "request-rate", "stale"}
+    {"too-many-waiting", "not-promised", "owner-unknown", "discover-rate", "request-rate", "probe-rate", "stale"}
 )
 _PENDING: Final = frozenset({"asking", "checking"})  # outcomes after which a reply may still follow
 

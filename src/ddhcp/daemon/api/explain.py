@@ -49,6 +49,7 @@ _MALFORMED = {
     "hardware-address": "its hardware address is a multicast address, or does not fit its type (htype) and length",
     "no-identity": "it has neither a hardware address nor a client identifier",
     "bad-message-type": "its message type (option 53) is malformed",
+    "message-type": "this server does not answer messages of that type",
     "client-id-too-long": "its client identifier is longer than 255 bytes",
     "bad-giaddr": "its relay's address (giaddr) is no unicast address",
     "bad-ciaddr": "its own address (ciaddr) is no unicast address",
@@ -62,10 +63,14 @@ _REASONS = {
     "who-uses-it": "another host may be using this client's address",
     "other-node": "the address is in another server's block",
     "other-server-chosen": "the client chose the offer of another server, so this server need not answer",
+    "for-other-server": "it is meant for another server; if that one does not answer, the client later asks all",
+    "stopping": "this server is stopping",
+    "synchronising": "this server first asks its peers which leases it has missed",
+    "probe-rate": "too many conflict probes were waiting; the client's next attempt starts anew",
     "owner-unknown": "the owner of the address's block is unknown; if there is one, it may answer",
     "unknown-client": "this server has no record of the requested lease",
     "outside-ranges": "the address is outside the configured ranges",
-    "not-promised": "the server link is down and the claim on the block is expiring",
+    "not-promised": "this server cannot write to its disk, or its claim on the block expires without a server link",
     "partner-differs": "this server's configuration forbids the address; the partner, whose configuration "
     "differs, answers",
     "claiming": "the block of the requested address is being claimed",
@@ -299,7 +304,7 @@ def describe_decision(row: replies.Decision | replies.Decision6, outcomes: Mappi
     """Say what became of a client's last message, given its API row."""
     about = f" for {row['address']}" if row["address"] else ""
     outcome = outcomes.get(row["outcome"], row["outcome"])
-    if row["reason"] == "other-server-chosen":
+    if row["reason"] in ("other-server-chosen", "for-other-server"):
         outcome = "not for this server"
     text = f"Its last {row['message']}{about}, {duration(row['ago_s'])} ago, was {outcome}"
     return f"{text}: {row['why']}." if row["why"] else f"{text}."

@@ -34,9 +34,12 @@ _SILENCES = {
     "other-node": _OWNER_SILENT,
     "discover-rate": _RATE_LIMITED,
     "request-rate": _RATE_LIMITED,
+    "probe-rate": "new clients arrive faster than their addresses can be probed for conflicts",
+    "synchronising": "this server is still asking its peers which leases it has missed. Check the server link",
     "who-uses-it": "conflict detection does not finish. Look for two devices with one client identifier",
 }
-_OWNER_OUT_OF_REACH = ("owner-unknown", "owner-silent", "other-node")  # these concern only clients that have an address
+# These concern only clients that have an address.
+_OWNER_OUT_OF_REACH = ("owner-unknown", "owner-silent", "other-node", "synchronising")
 _REFUSALS = {
     "wrong-network": "the address is not in the client's subnet, or outside its IPv6 ranges and prefix pools",
     "outside-ranges": "the address is outside the ranges",

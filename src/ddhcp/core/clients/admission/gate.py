@@ -141,7 +141,12 @@ class Admission(Component):
 
     def admit_discover(self, exchange: Exchange4, now: float) -> bool:
         """Return whether a DISCOVER is answered now. :meth:`take_deferred` returns a deferred DISCOVER later."""
-        if self._load_balancer.defer(exchange, now) or self._context.stopping:
+        return not self._load_balancer.defer(exchange, now) and self.admit_allocation(exchange, now)
+
+    def admit_allocation(self, exchange: Exchange, now: float) -> bool:
+        """Return whether to look for an address to offer."""
+        if self._context.stopping:
+            exchange.on_ignored("stopping", NO_ADDRESS, now)
             return False
         return self.check_rate(exchange, "discover-rate", now)
 

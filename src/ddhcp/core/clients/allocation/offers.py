@@ -81,6 +81,8 @@ class Offers(Component):
         if is_held or self._allocator.knows_owner(address, now):
             self._wait_queue.served_elsewhere(exchange, now)
             self._committer.send_unheld_offer(exchange, address, now)
+        else:
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "ignored", "owner-unknown", address)
 
     def offer_ipv6_only(self, exchange: Exchange, now: float) -> None:
         """Send an OFFER without an address to a client that prefers IPv6-only operation (RFC 8925 3.3)."""
@@ -112,6 +114,8 @@ class Offers(Component):
             self.offer_own(exchange, now)
         elif self._allocator.is_grantable(exchange, address, now):
             self._committer.send_offer(exchange, address, now)
+        else:
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "ignored", "not-available", address)
 
     def wait(self, exchange: Exchange, now: float) -> None:
         """Queue a client until an address is available for it."""

@@ -94,6 +94,8 @@ class WaitQueue(Component):
         clients[exchange.key] = _Client(exchange, since, now + WAIT_LIFETIME_S)
         has_no_dynamic_fallback = kind == _RESERVED and not self._leases.plan.size_of(scope)
         reason = "reservation-unavailable" if has_no_dynamic_fallback else "no-free-address"
+        if not self._context.can_commit:
+            reason = "not-promised"
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", reason)
         self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(scope))
         self._decisions.note_name(exchange.chaddr, exchange.name())

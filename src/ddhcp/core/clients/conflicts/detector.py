@@ -82,8 +82,12 @@ class ConflictDetector(Component):
         if not self._probes.is_in_progress(address):
             self._stock.charge(exchange.policy.scope)
         self._probes.probe(address, exchange.policy.scope, now, then, exchange.key)
+        if self._probes.is_in_progress(address):
+            return
+        message = "DISCOVER" if exchange.is_discover else "REQUEST"
+        self._decisions.note(exchange.chaddr, now, message, "ignored", "probe-rate", address)
         lease = self._leases.at(address)
-        if not self._probes.is_in_progress(address) and lease is not None and lease.state is OFFERED:
+        if lease is not None and lease.state is OFFERED:
             # The rate limit refused the probe, but the address is already set aside. The client's next DISCOVER would
             # look as if only the OFFER had been lost, and would get the address unprobed.
             self._termination.require_probe(address)

@@ -43,7 +43,7 @@ from ...state.component import Component, State
 from ...state.decision_log import MAX_CLIENTS
 from ...state.internal_events import Continuation
 from ...state.lease import ASSIGNED, HELD, LEASED, OFFERED
-from ...state.limits import remember
+from ...state.limits import remember, sweep
 from ...state.relation import has_hardware
 from ..admission.gate import Admission
 from ..exchange import Exchange
@@ -236,8 +236,8 @@ class Associations(Component):
     def _release_dropped(self, transaction: Transaction, association: Association, now: float) -> None:
         """Release the slots that were withdrawn from an IA, and that the client no longer names."""
         named = [slot_of(each.address, each.length) for ia in transaction.request.ias for each in _named(ia)]
-        for slot in self._withdrawn_slots.pop(association.identity, ()):
-            if slot not in named and self._is_assigned(association, slot):
+        for slot in self._withdrawn_slots.pop(association.chaddr, ()):
+            if slot not in named and self._is_assigned(association.chaddr, slot):
                 self._termination.release(slot, now)
 
     def _add_omitted_retired(self, association: Association, now: float) -> None:
@@ -288,14 +288,14 @@ class Associations(Component):
             return named[0] if named else None
         valid = [lease for lease in named if self._slots.configured_slot(lease.address, lease.length) is not None]
         for lease in valid:
-            if self._is_assigned(association, slot_of(lease.address, lease.length)):
+            if self._is_assigned(association.chaddr, slot_of(lease.address, lease.length)):
                 return lease
         return (valid or named)[0]
 
-    def _is_assigned(self, association: Association, slot: Address) -> bool:
+    def _is_assigned(self, chaddr: bytes, slot: Address) -> bool:
         """Return whether a slot is offered to an IA, or held by it."""
         lease = self._leases.at(slot)
-        return lease is not None and lease.state in ASSIGNED and has_hardware(lease, association.chaddr)
+        return lease is not None and lease.state in ASSIGNED and has_hardware(lease, chaddr)
 
     def _exchange(
         self, transaction: Transaction, association: Association, step: str, pool: int, reserved: Address | None
@@ -319,7 +319,7 @@ class Associations(Component):
         association.attempts = max(1, association.attempts)
         exchange = self._exchange(transaction, association, "DISCOVER", pool, reserved)
         exchange.requested = hint or None
-        if not self._context.stopping and self._admission.check_rate(exchange, "discover-rate", now):
+        if self._admission.admit_allocation(exchange, now):
             self._discovers.handle(exchange, now)
 
     def _note_exclusion(self, transaction: Transaction, association: Association, now: float) -> None:
@@ -414,7 +414,7 @@ class Associations(Component):
             if is_running and not preferred_s:
                 return IaLease(named.address, named.length, 0, max(0, int(min(valid_s, lease.expires_at - now))))
         # The Reply then gets a short T1, so that the client soon shows that it has dropped the address.
-        association.loses_lease |= lease is not None and self._is_assigned(association, lease.address)
+        association.loses_lease |= lease is not None and self._is_assigned(association.chaddr, lease.address)
         return IaLease(named.address, named.length)
 
     def _on_reply(self, transaction: Transaction, now: float) -> None:
@@ -465,11 +465,15 @@ class Associations(Component):
     def _suspend_withdrawn(self, association: Association, slot: Address) -> None:
         """Stop listing an IA's lease that a Reply has withdrawn, and remember it for :meth:`_release_dropped`."""
         lease = self._leases.at(slot)
-        if lease is not None and self._is_assigned(association, slot):
+        if lease is not None and self._is_assigned(association.chaddr, slot):
             self._termination.withdraw(lease)
-            earlier = self._withdrawn_slots.get(association.identity, ())
+            earlier = self._withdrawn_slots.get(association.chaddr, ())
             slots = (slot, *earlier[: MAX_WITHDRAWN_SLOTS - 1])
-            remember(self._withdrawn_slots, association.identity, slots, MAX_WITHDRAWING_IAS)
+            sweep(self._withdrawn_slots, self._has_none_left)
+            remember(self._withdrawn_slots, association.chaddr, slots, MAX_WITHDRAWING_IAS)
+
+    def _has_none_left(self, chaddr: bytes, slots: tuple[Address, ...]) -> bool:
+        return not any(self._is_assigned(chaddr, slot) for slot in slots)
 
     # --- the pipeline's answers; a further step is queued, to run after the pipeline has returned ----
 
@@ -553,7 +557,7 @@ class Associations(Component):
         # If only another node stores the slot's lease, that node must check whose lease it is.
         is_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
         if not is_elsewhere:
-            is_bound_to_ia = self._is_assigned(association, slot) and self._leases.binding(slot) is not None
+            is_bound_to_ia = self._is_assigned(association.chaddr, slot) and self._leases.binding(slot) is not None
             if not is_bound_to_ia:
                 return False
         if self._is_at_other_machine(transaction, slot):

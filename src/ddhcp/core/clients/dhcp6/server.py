@@ -37,7 +37,7 @@ from ...records import StoredLease
 from ...state.blocks import UNKNOWN_ADDRESS
 from ...state.client_log import client_fields6
 from ...state.component import Component, State
-from ...state.decision_log import MAX_CLIENTS
+from ...state.decision_log import MAX_CLIENTS, NO_IAID
 from ...state.internal_events import LinksChanged
 from ...state.limits import RateLimiter, remember
 from ...state.timers import Schedule
@@ -59,7 +59,6 @@ from .transaction import Transaction
 _COUNTERS: Final = {kind: f"dhcp6.recv_{name.lower().replace('-', '_')}" for kind, name in c.MESSAGE_TYPE_NAMES.items()}
 _LEASE_REQUESTS: Final = (c.SOLICIT, c.REQUEST, c.RENEW, c.REBIND)
 _DECISION_NAMES: Final = {c.SOLICIT: "DISCOVER", c.RENEW: "REQUEST", c.REBIND: "REQUEST"}  # the log has DHCPv4's terms
-_NO_IAID: Final = 0xFFFFFFFF
 
 
 class Server6(Component):
@@ -232,15 +231,14 @@ class Server6(Component):
         self, request: Message, event: Dhcp6Received, outcome: str, reason: str, now: float
     ) -> None:
         """Record the outcome of a message none of whose IAs is handled: under its first IA, or a made-up one."""
-        if not request.client_id or request.kind not in c.REQUEST_TYPES:
+        if not request.client_id or request.kind in c.SERVER_TYPES:
             return
         identity = _first_identity(request)
         chaddr = ia_chaddr(identity)
         recent = self.associations.recent
         if chaddr not in recent:
             remember(recent, chaddr, (identity, Binding6(mac=Sender(request, event).mac)), MAX_CLIENTS)
-        message = _DECISION_NAMES.get(request.kind) or c.MESSAGE_TYPE_NAMES[request.kind]
-        self._decisions.note(chaddr, now, message, outcome, reason)
+        self._decisions.note(chaddr, now, _decision_name(request), outcome, reason)
 
     def _admit(self, transaction: Transaction, now: float) -> None:
         """Drop a message that is for another server or from a denied client, and dispatch any other by its type."""
@@ -253,6 +251,8 @@ class Server6(Component):
             self._context.count("dhcp6.other_server_chosen")
             if request.kind == c.REQUEST and client.subnets:
                 self._on_other_server_chosen(transaction, now)
+            else:
+                self._note_outside_pipeline(request, transaction.event, "ignored", "for-other-server", now)
             return
         if request.kind == c.RENEW and self._is_for_all_partners(request):
             request.kind = c.REBIND  # whose rules make it safe for several servers to answer
@@ -305,11 +305,16 @@ class Server6(Component):
             if not request.relays:
                 self._decisions.arrivals6.on_link(transaction.event.link).informed_at = now
             self._replies.information(transaction)
-            if ia_chaddr(_first_identity(request)) in self.associations.recent:  # an earlier one was ignored
-                self._note_outside_pipeline(request, transaction.event, "granted", "", now)
+            self._note_answered(transaction, now)
         else:  # without any IA, the client gets options alone
             transaction.commits = request.kind != c.SOLICIT
             self._replies.bindings(transaction, now)
+            self._note_answered(transaction, now)
+
+    def _note_answered(self, transaction: Transaction, now: float) -> None:
+        """Record the answer to a message without IAs, but only if the log says that an earlier one was ignored."""
+        if ia_chaddr(_first_identity(transaction.request)) in self.associations.recent:
+            self._note_outside_pipeline(transaction.request, transaction.event, "granted", "", now)
 
     def _is_for_all_partners(self, request: Message) -> bool:
         """Return whether this node's partners may answer a message too.
@@ -338,7 +343,7 @@ class Server6(Component):
                 association.chaddr, now, "DISCOVER" if request.kind == c.SOLICIT else "REQUEST", "ignored", reason
             )
             self._decisions.note_name(association.chaddr, transaction.name)
-        if request.kind == c.INFORMATION_REQUEST:
+        if not transaction.associations:
             self._note_outside_pipeline(request, transaction.event, "ignored", reason, now)
         fields = client_fields6("-", transaction.duid, request.ias[0].iaid if request.ias else 0, transaction.mac)
         if request.link_address:
@@ -369,7 +374,9 @@ class Server6(Component):
             ]
             transaction.is_preferred = not slots or self._load_balancer.is_preferred(transaction.duid, slots[0], now)
         if request.kind == c.REQUEST and is_for_all_partners and not transaction.is_preferred:
-            return  # the Request names the DUID that all partners share, and only the preferred partner answers
+            # The Request names the DUID that all partners share, and only the preferred partner answers.
+            self._note_outside_pipeline(request, transaction.event, "ignored", "for-other-server", now)
+            return
         if request.kind == c.SOLICIT:  # with Rapid Commit, each server that answers would bind an address
             is_rapid = self._context.config.policy.rapid_commit and request.rapid_commit
             # Partners whose ranges differ may disagree about who is preferred.
@@ -399,6 +406,7 @@ class Server6(Component):
         else:
             self.registrations.register(transaction, now)
             self._replies.registration(transaction)
+            self._note_answered(transaction, now)
 
     def _on_give_back(self, transaction: Transaction, now: float) -> None:
         """Answer a Release or Decline, with a status for each IA."""
@@ -417,7 +425,13 @@ class Server6(Component):
         self._replies.status(transaction, c.STATUS_SUCCESS, ias)
 
 
+def _decision_name(request: Message) -> str:
+    if request.ias and request.kind in _DECISION_NAMES:
+        return _DECISION_NAMES[request.kind]
+    return c.MESSAGE_TYPE_NAMES.get(request.kind) or f"TYPE_{request.kind}"
+
+
 def _first_identity(request: Message) -> bytes:
     if not request.ias:
-        return ia_identity(c.OPT_IA_NA, _NO_IAID, request.client_id)
+        return ia_identity(c.OPT_IA_NA, NO_IAID, request.client_id)
     return ia_identity(request.ias[0].kind, request.ias[0].iaid, request.client_id)

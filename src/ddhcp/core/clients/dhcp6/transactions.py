@@ -84,7 +84,11 @@ class Transactions(Component):
         self._reviews.set(key, min(now + REVIEW_S, self._reviews.at(key)))
         while self._open_bytes > MAX_OPEN_BYTES:
             self._context.count("dhcp6.drop.too-many-waiting")
-            self._close(next(iter(self._open.values())))
+            oldest = next(iter(self._open.values()))
+            message = "DISCOVER" if oldest.request.kind == c.SOLICIT else "REQUEST"
+            for association in oldest.associations:
+                self._decisions.note(association.chaddr, now, message, "ignored", "too-many-waiting")
+            self._close(oldest)
 
     def finish(self, transaction: Transaction, association: Association, now: float) -> None:
         """Note that an IA has its outcome, and reply if it was the last."""

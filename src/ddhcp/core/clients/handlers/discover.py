@@ -97,6 +97,7 @@ class DiscoverHandler(Component):
         ``is_held``: the client already leases the address at that peer.
         """
         if self._context.stopping:
+            exchange.on_ignored("stopping", NO_ADDRESS, now)
             return
         if address is not None and self._offers.accepts_remote(exchange, address):
             self._offers.offer_remote(exchange, address, now, is_held=is_held)

@@ -329,9 +329,12 @@ class RequestHandler(Component):
         owner = self._authority.node_for(address, now)
         if self._authority.state(index, now) is SETTLING:  # this node is still asking the replicas what it has missed
             self._exchanges.await_owner(index, exchange)
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "synchronising", address)
         elif owner is not None:
             self._forward(exchange, address, owner, now)
-        elif not self._exchanges.await_adoption(index, exchange, now):
+        elif self._exchanges.await_adoption(index, exchange, now):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "owner-silent", address)
+        else:
             self._find_owner(exchange, address, is_selecting, now)
 
     def _forward(self, exchange: Exchange, address: Address, owner: NodeIdentity, now: float) -> None:

@@ -23,8 +23,9 @@ from ....core.ipv6.prefix import BITS, Prefix
 from ....core.policy import Reservation
 from ....core.records import StoredLease
 from ....core.state.blocks import BlockState
-from ....core.state.decision_log import Decision
+from ....core.state.decision_log import NO_IAID, Decision
 from ....core.state.relation import is_listed6
+from ....dhcp6.constants import ADDR_REG_INFORM, MESSAGE_TYPE_NAMES
 from ....primitives.identifiers import Address
 from ...health.waits import why_reserved_is_withheld, why_withheld
 from ...rows import mac_text, node_text
@@ -60,6 +61,12 @@ _REASONS: Final = {
     "unexpected-server-id": "it has a Server Identifier, which its type forbids",
     "bad-server-id": "its Server Identifier is no DUID",
     "unexpected-ia": "an Information-request must not ask for addresses or prefixes",
+    "inform-rate": "the rate limit on messages that ask for no lease was exceeded",
+    "bad-ia": "a registration must name an address, but its IA Address option is missing or too short",
+    "bad-registration": "a registration must name an address, and ask for no lease or option (RFC 9686 4.2.1)",
+    "registration-off": "the configuration turns address registration off for this client",
+    "not-its-address": "the registration was not sent from the address that it names",
+    "leased": "the address that it registers is leased",
     "too-many-ias": "it has more IAs than this server accepts in one message",
     "too-many-leases": "one of its IAs names more addresses or prefixes than this server accepts",
 }
@@ -225,7 +232,7 @@ class Explainer:
             decisions = [self._row(client, each, now) for each in self._node.decisions.of(chaddr)]
             if decisions:
                 kind = "IA_PD" if client.is_prefix else "IA_NA"
-                ia = "" if decisions[-1]["message"] == "INFORMATION_REQUEST" else f" {kind} {client.iaid}"
+                ia = "" if client.iaid == NO_IAID else f" {kind} {client.iaid}"
                 because.append(f"DHCPv6{ia}: {describe_decision(decisions[-1], _OUTCOMES)}")
             rows += decisions
         for host in hosts:
@@ -256,6 +263,8 @@ class Explainer:
 
 def reason_text6(decision: Decision) -> str:
     """Say why a DHCPv6 message had its outcome."""
+    if decision.reason == "wrong-network" and decision.message == MESSAGE_TYPE_NAMES[ADDR_REG_INFORM]:
+        return "the address that it registers is in no prefix of its link"
     return _REASONS.get(decision.reason) or reason_text(decision)
 
 
