@@ -411,3 +411,12 @@ def test_departed_clients_leave_the_count_of_leases_and_present_ones_keep_their_
     assert greedy.renew() == held
     greedy.ias = [Ia(NA, MAX_IAS_PER_CLIENT)]
     assert greedy.boot() == []
+
+
+def test_a_client_whose_address_the_partner_has_replaced_is_not_listed_as_refused():
+    lan = Lan6(2, policy=Policy(subnets6=(replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::8ff"),)),)))
+    client = lan.client(kinds=(NA,))
+    client.ias = [ia(NA, "2001:db8:1::dead")]
+    assert client.rebind() not in ([], ["2001:db8:1::dead"])
+    lan.run_for(10)
+    assert [node.service.refused(lan.now) for node in lan.nodes] == [[], []]

@@ -111,6 +111,7 @@ def test_so_is_a_request_that_the_server_cannot_serve(lived_in, event, words):
     lived_in.feed(0, event)
     assert send(lived_in, DISCOVER) == []
     assert words in said(lived_in.servers[0], "refused")
+    assert "would be offered" not in said(lived_in.servers[0], "explain", MAC)
 
 
 def test_so_is_a_dhcpv6_request(lived_in):
@@ -125,6 +126,7 @@ def test_so_is_a_dhcpv6_request(lived_in):
         )
         return said(server, "explain", MAC)
 
+    assert "chose the offer of another" in explanation_after(c6.REQUEST, options={c6.OPT_SERVER_ID: b"\0\4other"})
     assert "must use multicast" in explanation_after(c6.SOLICIT, is_multicast=False)
     assert "lacks the Server Identifier" in explanation_after(c6.REQUEST)
     assert "messages of that type" in explanation_after(99)

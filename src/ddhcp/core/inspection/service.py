@@ -138,7 +138,12 @@ class ServiceInspection(Component):
                 served.add(device)
             elif device and not self._is_remedied(mac, decision):
                 refusals[device] = (chaddr, decision)  # of several IAs, the first: usually the one for an address
-        return [refusal for device, refusal in refusals.items() if device not in served]
+        rows = [refusal for device, refusal in refusals.items() if device not in served]
+        return [row for row in rows[:MAX_LOOKUPS] if not self._has_replacement(*row)] + rows[MAX_LOOKUPS:]
+
+    def _has_replacement(self, chaddr: bytes, decision: Decision) -> bool:
+        """Return whether a peer has replaced a refused address, which may be in no scope and so names none."""
+        return decision.outcome == "refused" and self._is_leased_since(chaddr, decision.at)
 
     def _is_served_by_peer(self, chaddr: bytes, decision: Decision) -> bool:
         scope = self._leases.plan.scope_at(decision.wanted_in or decision.address)

@@ -126,6 +126,8 @@ _DENIALS = frozenset(
     {
         *_MALFORMED,
         "bootp",
+        "not-promised",
+        "stopping",
         "relay-elsewhere",
         "denied",
         "denied-host",
@@ -306,6 +308,8 @@ def describe_decision(row: replies.Decision | replies.Decision6, outcomes: Mappi
     outcome = outcomes.get(row["outcome"], row["outcome"])
     if row["reason"] in ("other-server-chosen", "for-other-server"):
         outcome = "not for this server"
+    elif row["reason"] == "not-promised":  # a queued client does not lack a free address
+        outcome = outcomes["ignored"]
     text = f"Its last {row['message']}{about}, {duration(row['ago_s'])} ago, was {outcome}"
     return f"{text}: {row['why']}." if row["why"] else f"{text}."
 

@@ -286,8 +286,10 @@ class Server6(Component):
         is_partner = any(duid_of(partner) == transaction.request.server_id for partner in self._peers.partners)
         self._other_servers.on_chosen(transaction, now, is_partner=is_partner)
         associations = transaction.associations
-        if is_partner and associations and associations[0].chaddr not in self.associations.recent:
-            self._deferred.on_solicit_lost()
+        if associations and associations[0].chaddr not in self.associations.recent:
+            self.associations.note(transaction, now)
+            if is_partner:
+                self._deferred.on_solicit_lost()
         self.associations.on_other_server_chosen(transaction, now)
 
     def _on_query(self, transaction: Transaction, now: float) -> None:
