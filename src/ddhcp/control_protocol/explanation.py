@@ -135,6 +135,8 @@ def with_location(
 def _location(row: Row) -> str:
     """Say in a sentence who has or had a lease, and at which node."""
     who = _client_name(row)
+    if row["state"] == "offered":
+        return f"{row['address']} is offered to {who}."
     if row["state"] != "leased":
         state = _KEPT if row["state"] == "kept" else row["state"]
         return f"{row['address']} was last leased to {who}; that lease is {state}."

@@ -111,7 +111,8 @@ def test_so_is_a_request_that_the_server_cannot_serve(lived_in, event, words):
     lived_in.feed(0, event)
     assert send(lived_in, DISCOVER) == []
     assert words in said(lived_in.servers[0], "refused")
-    assert "would be offered" not in said(lived_in.servers[0], "explain", MAC)
+    for device in (MAC, "02:00:00:00:77:77"):
+        assert "would be offered" not in said(lived_in.servers[0], "explain", device)
 
 
 def test_so_is_a_dhcpv6_request(lived_in):

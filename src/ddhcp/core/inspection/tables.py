@@ -117,6 +117,11 @@ class Inspection(Component):
         return self._context.is_muted
 
     @property
+    def can_commit(self) -> bool:
+        """Whether this node can store new leases."""
+        return self._context.can_commit
+
+    @property
     def can_announce(self) -> bool:
         """Whether the server link lets this node claim blocks. For partners, it does so even without a carrier."""
         return self._context.link_up

@@ -22,7 +22,7 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
-from ...core.views import BlockView, Totals
+from ...core.views import BlockView
 from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..health.waits import why_reserved_is_withheld, why_withheld
@@ -126,8 +126,6 @@ _DENIALS = frozenset(
     {
         *_MALFORMED,
         "bootp",
-        "not-promised",
-        "stopping",
         "relay-elsewhere",
         "denied",
         "denied-host",
@@ -230,7 +228,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
         elif not is_denied:
             # ``wanted_in`` is an address in the subnet for which the client last asked.
             wanted_in = next((each.wanted_in for each in reversed(decisions) if each.wanted_in), NO_ADDRESS)
-            if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_for(wanted_in))
+            if_nowhere += _why_no_new_lease(inspect, node.subnets.free_for(wanted_in))
         if decision is None:
             if_nowhere.append(
                 "No recent message from this client: it is on another network, or its packets do not arrive here."
@@ -413,14 +411,17 @@ def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> s
             return f"{address} is {other} ({who})."
 
 
-def _why_no_new_lease(totals: Totals, free: Mapping[Network, int]) -> list[str]:
+def _why_no_new_lease(inspect: Inspection, free: Mapping[Network, int]) -> list[str]:
+    totals = inspect.totals()
+    if totals.is_stopping:
+        return ["The server is stopping and offers nothing new."]
+    if not inspect.can_commit:
+        return ["The server cannot store new leases, so it offers none; see `ddhcpctl status`."]
     reasons = []
     if not totals.link_up:
         reasons.append("The server link is down, so no block can be claimed.")
     if totals.is_learning:
         reasons.append("The server is still learning existing claims; it claims its first block after that.")
-    if totals.is_stopping:
-        reasons.append("The server is stopping and offers nothing new.")
     if offers := [f"{count} free addresses in {network}" for network, count in free.items() if count]:
         by_subnet = ", depending on its subnet" if len(free) > 1 else ""
         reasons.append(f"It would be offered one of {listed(offers)} as soon as it asks{by_subnet}.")
