@@ -105,7 +105,7 @@ class Swarm:
             return subprocess.Popen(
                 inside(realm, command),
                 stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT,
-                env={"PYTHONPATH": paths, **os.environ, "DDHCP_STATE_DIR": str(self._directory)},
+                env={**os.environ, "PYTHONPATH": paths, "DDHCP_STATE_DIR": str(self._directory)},
             )  # fmt: skip
 
     def _socket(self, realm: int) -> Path:
