@@ -302,8 +302,7 @@ def _has_lower_rate(results: Results, scenario: Scenario, phase: str) -> bool:
     return verdict(_ratio(results, scenario, phase)) == SLOWER
 
 
-def _lead_of_kea(scenario: Scenario) -> str:
-    rival = "A single Kea server" if scenario.servers == 1 else "Kea's pair"
+def _work_of(scenario: Scenario) -> str:
     work = "DHCPv6" if scenario.is_ipv6 else "DHCPv4"
     if scenario.is_brief:
         work = "renewals that need no write"
@@ -311,13 +310,17 @@ def _lead_of_kea(scenario: Scenario) -> str:
         work += " across two locations"
     elif scenario.is_relayed:
         work += " behind relays"
-    return f"{rival} is faster at {work}."
+    return work
 
 
 def _where_kea_leads(results: Results) -> str:
     """Say where Kea has a higher rate than the compiled build in all rounds."""
     slower = [each for each in _DHCP if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew"))]
-    sentences = [_lead_of_kea(each) for each in slower]
+    sentences = []
+    for servers, rival in ((1, "A single Kea server"), (2, "Kea's pair")):
+        if work := [_work_of(each) for each in slower if each.servers == servers]:
+            kinds = " and ".join(filter(None, (", ".join(work[:-1]), work[-1])))
+            sentences.append(f"{rival} is faster at {kinds}.")
     if _has_lower_rate(results, SINGLE, "ramp"):
         sentences.append("In the first seconds of a rush, a single Kea server serves more new clients.")
     return " ".join(sentences)
