@@ -341,9 +341,7 @@ class Server6(Component):
         request = transaction.request
         self._context.count(f"dhcp6.drop.{reason}")
         for association in transaction.associations:
-            self._decisions.note(
-                association.chaddr, now, "DISCOVER" if request.kind == c.SOLICIT else "REQUEST", "ignored", reason
-            )
+            self._decisions.note(association.chaddr, now, transaction.first_step, "ignored", reason)
             self._decisions.note_name(association.chaddr, transaction.name)
         if not transaction.associations:
             self._note_outside_pipeline(request, transaction.event, "ignored", reason, now)

@@ -104,6 +104,11 @@ class Transaction:
         return fqdn.labels[0] if fqdn is not None and fqdn.labels else b""
 
     @property
+    def first_step(self) -> str:
+        """The pipeline's step under which the decision log lists the IAs of a dropped message."""
+        return "DISCOVER" if self.request.kind == c.SOLICIT else "REQUEST"
+
+    @property
     def key(self) -> bytes:
         """What a retransmission has in common with this message."""
         return (self.request.kind << 24 | self.request.xid).to_bytes(4, "big") + self.duid

@@ -85,9 +85,8 @@ class Transactions(Component):
         while self._open_bytes > MAX_OPEN_BYTES:
             self._context.count("dhcp6.drop.too-many-waiting")
             oldest = next(iter(self._open.values()))
-            message = "DISCOVER" if oldest.request.kind == c.SOLICIT else "REQUEST"
             for association in oldest.associations:
-                self._decisions.note(association.chaddr, now, message, "ignored", "too-many-waiting")
+                self._decisions.note(association.chaddr, now, oldest.first_step, "ignored", "too-many-waiting")
             self._close(oldest)
 
     def finish(self, transaction: Transaction, association: Association, now: float) -> None:
