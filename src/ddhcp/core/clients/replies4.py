@@ -230,7 +230,8 @@ class Replies4(Component):
         """Send an OFFER or ACK. For a repeated renewal, the cached ACK is reused with a new xid, T1 and T2."""
         t1_s, t2_s = timers_s(exchange.policy, lease_s, self._random() * TIMER_JITTER * lease_s)
         if self._context.config.policy.leasequery_sources and kind == c.ACK:
-            sweep(self.timers, self._has_ended)
+            if address not in self.timers:  # a renewal does not grow the table
+                sweep(self.timers, self._has_ended)
             remember(self.timers, address, (now, t1_s, t2_s), MAX_REMEMBERED)
         renewal = exchange.renewal
         template = renewal.find_answer(exchange.policy, address, lease_s) if renewal is not None else None
