@@ -9,6 +9,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -48,10 +49,14 @@ while True:
 
 
 @pytest.fixture(params=[Writer, WriterThread])
-def writer(request: pytest.FixtureRequest) -> type[Writer]:
+def writer(request: pytest.FixtureRequest) -> Iterator[type[Writer]]:
     """The store writer class: a process, or a thread as on small machines."""
-    kind: type[Writer] = request.param
-    return kind
+    others = set(threading.enumerate())
+    yield request.param
+    # A stop abandons a thread that hangs. A process forked by the next test could inherit its locked SQLite mutex.
+    for thread in set(threading.enumerate()) - others:
+        thread.join(TIMEOUT_S)
+        assert not thread.is_alive()
 
 
 def committing_to(path: Path, writer: type[Writer]) -> Committer:
@@ -164,7 +169,7 @@ def test_a_failing_commit_does_not_block_shutdown(tmp_path: Path, writer: type[W
         intruder.execute("begin immediate")
         committer.put([SaveLease(lease(1))], [send(1)])
         committer.close()
-    assert addresses(path) == set()
+        assert addresses(path) == set()
     SqliteStore(path).close()  # the lock was released
 
 
