@@ -153,7 +153,7 @@ BLOCK_TIMEOUT = Setting(
 )  # fmt: skip
 NEEDLESS_TIMEOUT = Setting(
     "claiming.needless-timeout", Seconds(0, _YEAR_S), core.DEFAULT_NEEDLESS_TIMEOUT_S,
-    "Idle time after which a surplus address block returns to the pool",
+    "Idle time after which a surplus address block returns to the pool. A LAN keeps those of absent devices",
     flags=("-n", "--needless-timeout"), reloadable=True, flag_help="release a surplus block after this idle time",
 )  # fmt: skip
 SPARE_LEASES = Setting(

@@ -455,7 +455,8 @@ def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
 @pytest.mark.first_case_quick
 @pytest.mark.parametrize("a", [0, 1])
 def test_a_restart_does_not_revive_a_retired_servers_claims_of_blocks_that_were_released(a):
-    lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120)
+    """With ``lone_start_s``, the survivor keeps no blocks for absent clients."""
+    lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120, lone_start_s=1)
     for client in lan.arrive(40):
         lan.give_back(client, at=a)
     lan.kill(a)

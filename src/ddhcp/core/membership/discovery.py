@@ -111,7 +111,7 @@ class PeerDiscovery(Component):
             # twice, since a stopping node retransmits nothing.
             for address in [*self._peers.partners] * 2:
                 self._context.send_extension(address, replace(hello, hands_over=True), durable=True)
-        are_all_informed = hands_over and len(self._peers) == len(self._peers.partners)
+        are_all_informed = hands_over and self._peers.are_all_partners()
         if self._context.link_up and not are_all_informed:
             # The last announcement of claims waits for a commit, so this HELLO does too. If the announcement arrived
             # after the HELLO, the peers would think that this node has returned.

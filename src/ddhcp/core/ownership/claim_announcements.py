@@ -123,12 +123,16 @@ class Announcer(Component):
         return full_timeout_s(self._context)
 
     def _is_empty(self, block: Block) -> bool:
-        """Return whether no node can have a lease in an address block."""
+        """Return whether no node can have a lease in an address block, and the block is kept for no client."""
         return (
             block is not self._block_being_leased
             and self._leases.is_unused(block.index)
-            and not self._replica_sets.is_shared(block.index)
+            and not self._needs_claim_without_leases(block)
         )
+
+    def _needs_claim_without_leases(self, block: Block) -> bool:
+        """Return whether replicas may renew leases in a block, or its absent clients must outlast a restart."""
+        return self._replica_sets.is_shared(block.index) or self._leases.is_kept_for_absent(block.index)
 
     def prolong(self, block: Block, lease_s: int, now: float) -> None:
         """Prepare for a lease of ``lease_s``: extend a claim that is too short, or soon announce that it has leases."""
@@ -412,14 +416,13 @@ class Announcer(Component):
     def announce_last(self, now: float) -> None:
         """Announce each address block at shutdown for as long as its longest lease runs.
 
-        Claims of replicated blocks are not shortened, since replicas renew leases under them. The persisted expiry is
-        not extended, since this announcement may be lost.
+        The persisted expiry is not extended, since this announcement may be lost.
         """
         claims = []
         for block in self._table.ours.values():
             leases_end_at = max((lease.expires_at for lease in self._leases.in_block(block.index)), default=now)
-            may_be_renewed = self._replica_sets.is_shared(block.index)
-            least_s = math.ceil(block.expires_at - now) if may_be_renewed else 1
+            keeps_claim = self._needs_claim_without_leases(block)
+            least_s = math.ceil(block.expires_at - now) if keeps_claim else 1
             timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(leases_end_at - now + CLAIM_MARGIN_S)))
             claimed_until = min(block.expires_at, now + timeout_s) if self._context.link_up else block.expires_at
             self._context.effects.append(SaveBlock(StoredBlock(block.index, claimed_until)))

@@ -257,11 +257,11 @@ class OwnBlocks(Component):
         self._announce_released(released, now)
 
     def _may_release(self, index: BlockIndex) -> bool:
-        """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
+        """Return whether all addresses of an own block are certainly free, this node's, and kept for no client."""
         leases = self._leases
         replicas = self._replica_sets.get(index)
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
-        if not is_all_ours or replicas is None or not replicas.is_connected():
+        if not is_all_ours or replicas is None or not replicas.is_connected() or leases.is_kept_for_absent(index):
             return False
         # Keep the block while a partner is down. A release and a new claim would restart the version numbers of its
         # records. When the partner returned, its old records would then win over the leases granted meanwhile.

@@ -1,8 +1,8 @@
 """Decide when and how many address blocks to claim, for spare addresses, waiting clients and forecast demand.
 
 Claiming a block takes time, so a node keeps free addresses in stock. ``block_claiming.py`` asks this module how many
-blocks each *scope* lacks: a subnet, a class's ranges or an IPv6 pool. Only *trusted* addresses count as stock, which
-are those that no silent node may still be leasing.
+blocks each *scope* lacks: a subnet, a class's ranges or an IPv6 pool. Addresses that a silent node or an absent client
+may come back for do not count as stock (``state/silences.py``).
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class SpareAddresses(Component):
 
     def missing_blocks(self, waiting: int, now: float) -> int:
         """Return how many address blocks to begin claiming now."""
-        missing = self.needed(waiting, now) - self._leases.trusted_in_scope(self._scope)
+        missing = self.needed(waiting, now) - self._leases.spares_in_scope(self._scope)
         self.retry_at = math.inf
         if missing <= 0:
             return 0

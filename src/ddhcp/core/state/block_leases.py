@@ -21,7 +21,7 @@ class BlockLeases:
     ``free``: the addresses that this node may assign, least recently used first.
     ``free_elsewhere``: the free addresses that other nodes may assign, each with that node.
     ``subnet``: the indices of the block's subnet or class range; None if the block spans several.
-    ``doubts``: the addresses that a silent node may have leased, each with the time at which that node fell silent.
+    ``doubts``: the addresses that new clients get last, each with its place in that order (``silences.py``).
     ``known_to``: a cache for ``FreeAddresses.some_free``: a caller's set that contains all of ``free``.
     ``is_own``: this node announces the block's claim.
     ``is_open``: ``authority/`` lets this node assign addresses here, so ``free`` is counted and offered.

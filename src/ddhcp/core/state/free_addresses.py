@@ -18,7 +18,7 @@ from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
 from .lease import SELF, is_taken
-from .subnet_leases import TRUSTED, SubnetLeases
+from .subnet_leases import SILENT_SHARE, TRUSTED, SubnetLeases
 
 _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
@@ -28,8 +28,8 @@ class FreeAddresses:
 
     Excluded addresses (``_blocked``: network, broadcast, server, router) and reserved ones are never free.
     A *marked* address may be in use without a lease, and is probed before it is offered.
-    A *doubted* address may have been leased by a silent node. It is used only after all others, which are *trusted*
-    (``silences.py``).
+    A *doubted* address may have been leased by a silent node, or is *vacated*: its last client may return. It is used
+    only after all others, which are *trusted* (``silences.py``).
 
     ``changed_scopes``: the scopes whose free addresses have changed, so that the partners' shares need rebalancing.
     """
@@ -125,7 +125,7 @@ class FreeAddresses:
             subnet.count_free(block.index, change)
 
     def set_doubt(self, address: Address, since: float) -> None:
-        """Record that a node which is silent ``since`` then may have leased an address; ``TRUSTED`` if none can."""
+        """Record an address's place in the order of allocation, such as ``since`` when its possible user is silent."""
         block = self._block_at(address)
         if block.doubts.get(address, TRUSTED) == since:
             return
@@ -239,9 +239,10 @@ class FreeAddresses:
         """Return how many free addresses of a scope another node holds in the stored blocks."""
         return self._subnets[scope].free_elsewhere.get(node, 0)
 
-    def trusted_in_scope(self, scope: ScopeNumber) -> int:
-        """Return how many of this node's free addresses in a scope no silent node can have leased."""
-        return self._subnets[scope].free_as_safe_as(TRUSTED)
+    def spares_in_scope(self, scope: ScopeNumber) -> int:
+        """Count this node's trusted free addresses in a scope, and the vacated ones beyond their limit."""
+        subnet = self._subnets[scope]
+        return max(subnet.free_as_safe_as(TRUSTED), subnet.surplus())
 
     def oldest_doubt(self, scope: ScopeNumber) -> float | None:
         """Return when the longest silence began that puts a free address of a scope in doubt, None without one."""
@@ -249,12 +250,17 @@ class FreeAddresses:
         return min(doubted) if doubted else None
 
     def doubts_in(self, index: BlockIndex) -> Collection[Address]:
-        """Return the addresses of a stored block that a silent node may have leased."""
+        """Return the doubted addresses of a stored block."""
         return self._blocks[index].doubts
+
+    def with_ended_lease(self, index: BlockIndex) -> list[Address]:
+        """Return this node's free addresses in a stored block whose last client is known."""
+        block = self._blocks[index]
+        return [address for address in block.free if block.bindings[address - block.first] is not None]
 
     def count_next_in_order(self, scope: ScopeNumber) -> int:
         """Count the safest free addresses, among which :meth:`pick_free` and :meth:`some_free` choose."""
-        return self.trusted_in_scope(scope) or len(self._longest_doubted(scope))
+        return self._subnets[scope].free_as_safe_as(TRUSTED) or len(self._longest_doubted(scope))
 
     def is_next_in_order(self, address: Address) -> bool:
         """Return whether this node has no safer free address than this one."""
@@ -275,6 +281,15 @@ class FreeAddresses:
         counts = Counter([self._subnet_of(block, address).scope for address in block.free])
         remaining = [self._subnets[scope].free_as_safe_as(since) - count for scope, count in counts.items()]
         return min(remaining, default=self._pool.address_count)
+
+    def is_kept_for_absent(self, index: BlockIndex) -> bool:
+        """Return whether a block has vacated addresses, and is not beyond its scope's limit of them."""
+        block = self._blocks[index]
+        return any(
+            block.doubts[address] < SILENT_SHARE and self._subnet_of(block, address).surplus() < len(block.free)
+            for address in block.free
+            if address in block.doubts
+        )
 
     def blocks_with_free(self, scope: ScopeNumber) -> list[BlockIndex]:
         """Return the blocks in which this node can allocate addresses of a scope, the trusted ones first."""

@@ -109,13 +109,13 @@ class Peers:
         else:
             self.partners.pop(peer.address, None)
 
-    def are_all_partners(self, most: int) -> bool:
+    def are_all_partners(self, most: int = MAX_PEERS) -> bool:
         """Return whether all peers are failover partners, and there are at most ``most`` of them."""
         return len(self._peers) == len(self.partners) <= most
 
     def are_all_reachable_partners(self) -> bool:
         """Return whether this node's only peers, if any, are its partners, and all of them answer."""
-        return len(self._peers) == len(self.partners) and not any(x.is_unreachable for x in self.partners.values())
+        return self.are_all_partners() and not any(x.is_unreachable for x in self.partners.values())
 
     def _evict_one(self) -> None:
         """Evict one idle peer by the second-chance algorithm, which is cheaper per message than LRU."""

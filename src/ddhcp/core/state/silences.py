@@ -1,17 +1,19 @@
-"""Which free addresses and blocks a silent node may still be leasing, and since when that node has been silent.
+"""Which free addresses and blocks a silent node or an absent client may come back for, and so are allocated last.
 
 After a timeout, this node may take over a silent node's addresses and blocks. But in a mesh, such a node is often only
 cut off, and still serves its clients. So whatever this node has gained through another's silence is *doubted*, and goes
-to new clients last. All else is *trusted*. The order of allocation is:
+to new clients last. On a LAN, the same holds for a *vacated* address, whose lease has ended: its client may only be on
+holiday. All else is *trusted*. The order of allocation is:
 
 1. this node's trusted addresses,
 2. trusted blocks,
-3. unused blocks that the hash ring assigns to a silent node,
-4. doubted addresses and blocks, the longest silent first,
-5. blocks that a node with another block size claims.
+3. vacated addresses, the longest free first,
+4. unused blocks that the hash ring assigns to a silent node,
+5. the addresses and blocks of silent nodes, the longest silent first,
+6. blocks that a node with another block size claims.
 
 One number expresses that order, the lowest first: the instant at which the silence began, or one of the constants
-``TRUSTED`` and ``SILENT_SHARE`` (below all instants) and ``CLAIMED_NOW`` (above them).
+``TRUSTED``, ``VACATED`` and ``SILENT_SHARE`` (below all instants) and ``CLAIMED_NOW`` (above them).
 """
 
 from __future__ import annotations
@@ -25,16 +27,17 @@ from ..identity.peer import Peer
 from ..instants import LONG_AGO
 from .blocks import MAX_FREED, TRANSIT_S, UNKNOWN_ADDRESS, Block, BlockState
 from .context import Context
-from .lease import SELF, TAKE_OVER, LeaseState
+from .lease import SELF, TAKE_OVER, LeaseState, is_taken
 from .leases import LeaseTable
 from .limits import remember
 from .other_sizes import OtherSizes
 from .peers import Peers
 from .replica_sets import ReplicaSet
-from .subnet_leases import TRUSTED
+from .subnet_leases import TRUSTED, VACATED
 
-SILENT_SHARE: Final = -1e300  # step 3: above ``TRUSTED``, which is minus infinity, and below any real instant
-CLAIMED_NOW: Final = math.inf  # step 5
+CLAIMED_NOW: Final = math.inf  # step 6
+# Vacated addresses are grouped by week, which keeps the groups few. A restart loses only the order within a group.
+_WEEK_S: Final = 7 * 86400.0
 MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, while this node has heard nobody
 _NO_OWNER: Final = SELF  # for a block without a silent former owner; this node is always ``TRUSTED``
 NOTICE_S: Final = 1  # a relayed claim of this length closes no block, and only names a silent node that may use it
@@ -65,6 +68,13 @@ class Silences:
         """Whether this node has started in a mesh and heard nobody, so that it cannot know which blocks are in use."""
         config = self._context.config
         return not self._peers and config.lone_start_s >= config.block_timeout_s
+
+    @property
+    def _awaits_absent_clients(self) -> bool:
+        """Whether addresses become vacated. That takes more blocks, which the other nodes of a mesh would lack."""
+        config = self._context.config
+        expects_others = config.is_mesh_node or config.has_registry or config.lone_start_s > 0
+        return self._peers.are_all_partners() and (bool(self._peers) or not expects_others)
 
     def of_node(self, node: NodeIdentity, now: float) -> float:
         """Return since when a node is silent, or ``TRUSTED`` if it answers or was retired."""
@@ -178,6 +188,13 @@ class Silences:
             suspects += [ended.place, *_lost_members(replicas)]
         return max([self._of_suspect(node, replicas, now) for node in suspects], default=TRUSTED)
 
+    def _of_absent_client(self, address: Address) -> float:
+        """Return the place of a vacated address in the order of allocation, and ``TRUSTED`` for any other address."""
+        ended = self._leases.last_client(address) or self._leases.at(address)
+        if ended is None or is_taken(ended.state) or not self._awaits_absent_clients:
+            return TRUSTED
+        return VACATED + ended.expires_at // _WEEK_S
+
     def review(self, replicas: ReplicaSet, now: float) -> None:
         """Work out again which free addresses of a block are doubted, and update the lease table."""
         index = replicas.index
@@ -186,9 +203,11 @@ class Silences:
         is_nobody_silent = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
         if not is_nobody_silent or self.may_be_cut_off or self._other_sizes.is_claimed(index):
             addresses += self._leases.unbound_at(index, SELF)
-        for address in addresses:
+        else:
+            addresses += self._leases.with_ended_lease(index)
+        for address in dict.fromkeys(addresses):
             self.review_address(address, replicas, now)
 
     def review_address(self, address: Address, replicas: ReplicaSet, now: float) -> None:
         """Like :meth:`review`, for one address."""
-        self._leases.set_doubt(address, self.of_address(address, replicas, now))
+        self._leases.set_doubt(address, max(self.of_address(address, replicas, now), self._of_absent_client(address)))

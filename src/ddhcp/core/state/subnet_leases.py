@@ -2,7 +2,7 @@
 
 A *scope* is a set of addresses that serve the same clients: a subnet, a class's ranges, or an IPv6 pool. The lease
 table (``leases.py``) keeps these indices up to date. A free address is *doubted* if a silent node may have leased it,
-and otherwise *trusted*.
+or if it is *vacated*: its last client may return for it. Otherwise it is *trusted* (``silences.py``).
 """
 
 from __future__ import annotations
@@ -16,6 +16,9 @@ from ..instants import LONG_AGO
 from .client_index import ClientIndex
 
 TRUSTED: Final = -math.inf  # in place of the start of a silence: no silent node can have leased the address
+VACATED: Final = -1e15  # plus the number of the week in which the lease ended
+SILENT_SHARE: Final = -1e14  # above all vacated addresses, and below any real instant
+MAX_VACATED: Final = 1024  # per scope; a node holds no further blocks for the sake of absent clients
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 
@@ -23,7 +26,7 @@ class SubnetLeases:
     """The lease indices of one scope.
 
     ``free_count``: how many addresses this node can allocate.
-    ``doubted``: the doubted ones among them, by the time at which the other node fell silent.
+    ``doubted``: the doubted ones among them, by their place in the order of allocation.
     ``with_free``: the number of the trusted ones, by block.
     ``free_elsewhere``: by node, how many free addresses only that node may allocate.
     ``used``: how many dynamic addresses are bound. ``own``: how many of those are in blocks that this node announces.
@@ -64,7 +67,7 @@ class SubnetLeases:
             del self.with_free[index]
 
     def count_doubted(self, address: Address, since: float, change: int) -> None:
-        """Add or remove an address that this node can allocate, but that a silent node may have leased."""
+        """Add or remove a doubted address that this node can allocate."""
         self.free_count += change
         addresses = self.doubted.setdefault(since, {})
         if change > 0:
@@ -81,6 +84,10 @@ class SubnetLeases:
             if at > since:
                 count -= len(addresses)
         return count
+
+    def surplus(self) -> int:
+        """Return by how many the trusted and vacated addresses exceed ``MAX_VACATED``; negative if they are fewer."""
+        return self.free_as_safe_as(SILENT_SHARE) - MAX_VACATED
 
     def count_free_at(self, node: NodeIdentity, change: int) -> None:
         """Adjust the number of free addresses at another node."""

@@ -290,8 +290,8 @@ def test_behind_a_relay_the_victim_of_a_forged_release_renews():
 
 
 def test_a_client_that_answers_just_after_its_release_is_no_conflict():
-    """It removes the address a moment after the RELEASE, and a small range is probed again at once."""
-    segment = Segment(pool=Pool(POOL.prefix, 29, 8))
+    """It removes the address a moment after the RELEASE, and a mesh node probes a small range again at once."""
+    segment = Segment(pool=Pool(POOL.prefix, 29, 8), is_mesh_node=True)
     bound = segment.lease(1)
     segment.pass_time(5)
     segment.answers_for = {bound: mac(1)}.get
@@ -302,7 +302,9 @@ def test_a_client_that_answers_just_after_its_release_is_no_conflict():
 
 
 def test_a_stock_that_cannot_be_completed_does_not_keep_the_node_awake():
-    segment = Segment(Policy(subnets=(Subnet(Network(POOL.prefix, 29)),)), pool=Pool(POOL.prefix, 29, 8))
+    segment = Segment(
+        Policy(subnets=(Subnet(Network(POOL.prefix, 29)),)), pool=Pool(POOL.prefix, 29, 8), is_mesh_node=True
+    )
     bound = segment.lease(1)
     segment.pass_time(5)
     segment.answers_for = {bound: mac(1)}.get

@@ -42,7 +42,7 @@ class WishedBlocks(Component):
         index = self._context.pool.index_of(address)
         # Wishes count only if all peers are failover partners. In a mesh, each client that comes back with an old
         # address would tie up a block at some node.
-        is_lan = len(self._peers) == len(self._peers.partners)
+        is_lan = self._peers.are_all_partners()
         if not is_lan or not self._context.link_up or leases.plan.scope_at(address) != exchange.scope:
             return False
         if not leases.plan.is_dynamic(address) or leases.is_excluded(address):

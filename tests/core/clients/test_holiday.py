@@ -1,0 +1,92 @@
+"""On a LAN, a device that is away for longer than its lease finds its address again, though visitors have come."""
+
+from __future__ import annotations
+
+import pytest
+
+from ddhcp.core import Pool
+from support.virtual_lan import RANGE_SIZE, VirtualLan
+
+LEASE_S = 600
+WEEK_S = 7 * 86400
+
+
+def make_lan(servers=1, **settings):
+    return VirtualLan(servers, lease_time_s=LEASE_S, **settings)
+
+
+def visit(lan, devices):
+    """Let new devices come and go, and return their addresses."""
+    served = lan.arrive(devices)
+    assert len(served) == devices
+    lan.run_for(4 * LEASE_S)
+    return {client: lan.held[client] for client in served}
+
+
+def come_back(lan, clients):
+    """Boot devices that request no particular address, and return what they get."""
+    return {client: lan.held[client] for client in clients if lan.boot(client)}
+
+
+def restart(lan):
+    for number in lan.running():
+        lan.stop(number)
+        lan.run_for(120)
+        lan.start(number)
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_visitors_get_the_addresses_that_were_never_used(servers, restarts):
+    lan = make_lan(servers)
+    household = visit(lan, 6)
+    for _ in range(4):
+        visit(lan, 20)
+        if restarts:
+            restart(lan)
+    assert come_back(lan, household) == household
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_once_all_addresses_were_used_visitors_get_those_of_the_longest_absent(servers):
+    lan = make_lan(servers)
+    for _ in range(5):
+        visit(lan, 30)
+    household = visit(lan, 6)
+    for _ in range(3):
+        visit(lan, 20)
+    assert come_back(lan, household) == household
+
+
+@pytest.mark.slow
+def test_a_restarted_server_knows_who_has_been_absent_for_weeks():
+    lan = make_lan()
+    household = dict(sorted(visit(lan, RANGE_SIZE).items(), key=lambda pair: pair[1])[::16])
+    lan.run_for(WEEK_S)
+    assert come_back(lan, household) == household
+    lan.run_for(4 * LEASE_S)
+    restart(lan)
+    visit(lan, 100)
+    assert come_back(lan, household) == household
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_absent_devices_keep_no_address_from_a_present_one(servers):
+    lan = make_lan(servers)
+    visit(lan, 100)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
+
+
+@pytest.mark.slow
+def test_a_large_pool_is_not_filled_with_absent_devices():
+    lan = make_lan(pool=Pool(0x0A000000, 18, 32))
+    for _ in range(4):
+        visit(lan, 500)
+    assert 1024 <= 32 * len(lan.disks[0].blocks) <= 1024 + 96
+
+
+@pytest.mark.parametrize("settings", [{"is_mesh_node": True}, {"lone_start_s": 12}])
+def test_a_lone_mesh_node_leaves_the_blocks_to_nodes_that_come_later(settings):
+    lan = make_lan(**settings)
+    visit(lan, 100)
+    assert len(lan.disks[0].blocks) == 1
