@@ -22,6 +22,7 @@ from ddhcp.sim.setup import Setup
 from ddhcp.sim.shrink import Shrinker
 from ddhcp.sim.simulation import Report, Simulation, run
 from ddhcp.swarm import SwarmCodec
+from support.repetitions import repeated_after
 
 SETUP = Setup(
     nodes=3, clients=6, safety_s=400.0, lease_s=60, block_timeout_s=20, tentative_timeout_s=3, block_bits=3, faults=()
@@ -307,7 +308,8 @@ def test_mixed_swarms_serve_their_clients() -> None:
 
 
 @pytest.mark.slow
-def test_the_shrinker_removes_irrelevant_faults_and_clients() -> None:
+@pytest.mark.parametrize("failure", repeated_after(1, range(3)))
+def test_the_shrinker_removes_irrelevant_faults_and_clients(failure: int) -> None:
     """Without a durable store a crash suffices, so all other faults and some clients are removed."""
     setup = SETUP.replaced(
         nodes=1, clients=20, pool_prefix_len=28, acts_randomly=False, join_s=300.0,
@@ -315,14 +317,12 @@ def test_the_shrinker_removes_irrelevant_faults_and_clients() -> None:
         faults=("crash", "loss", "duplication", "delay"), fault_rate=120.0, fault_length=0.05,
     )  # fmt: skip
     failing = [seed for seed in range(4) if "I1" in run(Simulation(setup, seed)).invariants()]
-    found = [Shrinker(setup, seed, "I1", lambda line: None).shrink() for seed in failing]
-    left = [shrunk for shrunk in found if shrunk is not None]
-    assert len(left) == len(failing) >= 3
-    for shrunk in left:
-        assert "I1" in shrunk.report.invariants()
-        assert {fault.kind for fault in shrunk.faults} == {"crash"}
-    # Most clients are needed to fill the pool.
-    assert all(len(shrunk.clients) < 20 for shrunk in left)
+    assert len(failing) >= 3
+    shrunk = Shrinker(setup, failing[failure], "I1", lambda line: None).shrink()
+    assert shrunk is not None
+    assert "I1" in shrunk.report.invariants()
+    assert {fault.kind for fault in shrunk.faults} == {"crash"}
+    assert len(shrunk.clients) < 20  # most are needed to fill the pool
 
 
 @pytest.mark.slow
