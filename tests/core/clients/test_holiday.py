@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import random
+from dataclasses import replace
+
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
+from support.dhcp6 import Lan6
 from support.virtual_lan import RANGE_SIZE, VirtualLan
 
 LEASE_S = 600
@@ -90,3 +94,40 @@ def test_a_lone_mesh_node_leaves_the_blocks_to_nodes_that_come_later(settings):
     lan = make_lan(**settings)
     visit(lan, 100)
     assert len(lan.disks[0].blocks) == 1
+
+
+@pytest.mark.parametrize("dead", [0, 1])
+def test_a_survivor_serves_new_devices_at_their_first_attempt(dead):
+    lan = make_lan(2)
+    visit(lan, 60)
+    lan.kill(dead)
+    assert all(lan.boot(client) for client in range(1000, 1050))
+
+
+def test_a_server_that_joins_learns_of_the_absent_devices():
+    lan = make_lan()
+    household = visit(lan, 6)
+    visit(lan, 40)
+    lan.join()
+    visit(lan, 40)
+    assert come_back(lan, household) == household
+
+
+def test_a_lone_server_releases_the_blocks_when_a_mesh_node_comes():
+    lan = make_lan()
+    visit(lan, 100)
+    lan.add(Node(replace(lan.shared_config(), is_mesh_node=True), random.Random(1)))
+    lan.start(1)
+    lan.run_for(2 * LEASE_S)
+    assert [len(disk.blocks) for disk in lan.disks] == [1, 1]
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("servers", [1, 2])
+def test_ipv6_addresses_and_prefixes_outlast_a_holiday_too(servers):
+    lan = Lan6(servers, lease_time_s=LEASE_S)
+    household = {client: client.boot() for client in [lan.client() for _ in range(6)]}
+    for _ in range(3):
+        lan.run_for(4 * LEASE_S)
+        assert {len(lan.client().boot()) for _ in range(20)} == {2}
+    assert {client: client.boot() for client in household} == household
