@@ -8,11 +8,11 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import Node, Pool
+from ddhcp.core.policy import AddressRange, Policy
 from support.dhcp6 import Lan6
 from support.virtual_lan import RANGE_SIZE, VirtualLan
 
 LEASE_S = 600
-WEEK_S = 7 * 86400
 
 
 def make_lan(servers=1, **settings):
@@ -41,6 +41,7 @@ def restart(lan):
 
 @pytest.mark.parametrize("servers", [1, 2])
 @pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.first_case_quick
 def test_visitors_get_the_addresses_that_were_never_used(servers, restarts):
     lan = make_lan(servers)
     household = visit(lan, 6)
@@ -52,6 +53,7 @@ def test_visitors_get_the_addresses_that_were_never_used(servers, restarts):
 
 
 @pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.first_case_quick
 def test_once_all_addresses_were_used_visitors_get_those_of_the_longest_absent(servers):
     lan = make_lan(servers)
     for _ in range(5):
@@ -62,19 +64,25 @@ def test_once_all_addresses_were_used_visitors_get_those_of_the_longest_absent(s
     assert come_back(lan, household) == household
 
 
-@pytest.mark.slow
-def test_a_restarted_server_knows_who_has_been_absent_for_weeks():
-    lan = make_lan()
+def shrink_range(lan):
+    lan.reconfigure(policy=Policy(ranges=(AddressRange(0x0A000081, 0x0A0000FD),)))
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize("change", [restart, shrink_range])
+@pytest.mark.first_case_quick
+def test_the_order_of_departures_outlasts_a_change(servers, change):
+    lan = make_lan(servers)
     household = dict(sorted(visit(lan, RANGE_SIZE).items(), key=lambda pair: pair[1])[::16])
-    lan.run_for(WEEK_S)
     assert come_back(lan, household) == household
     lan.run_for(4 * LEASE_S)
-    restart(lan)
-    visit(lan, 100)
+    change(lan)
+    visit(lan, 80)
     assert come_back(lan, household) == household
 
 
 @pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.first_case_quick
 def test_absent_devices_keep_no_address_from_a_present_one(servers):
     lan = make_lan(servers)
     visit(lan, 100)
@@ -97,6 +105,7 @@ def test_a_lone_mesh_node_leaves_the_blocks_to_nodes_that_come_later(settings):
 
 
 @pytest.mark.parametrize("dead", [0, 1])
+@pytest.mark.first_case_quick
 def test_a_survivor_serves_new_devices_at_their_first_attempt(dead):
     lan = make_lan(2)
     visit(lan, 60)

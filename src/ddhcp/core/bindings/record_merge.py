@@ -208,6 +208,8 @@ class RecordMerger(Component):
         if keys.names_client(record.identity):
             state = LeaseState.RELEASED if record.flags & wire.IS_RELEASED else LeaseState.EXPIRED
             former = Lease(record.address, record.identity, record.chaddr, state, now)
+            if lease is not None and lease.state is state and lease.identity == record.identity:
+                former.expires_at = lease.expires_at  # the address has only changed hands; a record has no age
             former.hostname = record.hostname
             former.relay_info, former.ipv6 = read_relay_field(record.address, record.identity, record.relay_info)
             leases.remember(former)

@@ -36,7 +36,8 @@ from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, NoBlockToClaim
 from ..state.limits import remember
-from ..state.subnet_leases import SILENT_SHARE, TRUSTED
+from ..state.silences import SILENT_SHARE
+from ..state.subnet_leases import TRUSTED, VACATED
 from ..state.timers import Timers
 from .claim_arbitration import ClaimArbitration
 from .claims import Claims
@@ -187,7 +188,7 @@ class BlockClaimer(Component):
         least_doubt = self._leases.oldest_doubt(scope)
         if least_doubt is None or self._leases.spares_in_scope(scope):
             return False
-        if least_doubt < SILENT_SHARE and not (self.supply.is_lan() and self._may_claim(scope, now)):
+        if least_doubt == VACATED and not (self.supply.is_lan() and self._may_claim(scope, now)):
             return False  # for an absent client's sake, a present one waits only for a quick claim
         self._supply(scope, max(1, self._demand.in_scope(scope)), now)  # at least the client that asks now
         for block in self._table.claiming.values():

@@ -7,6 +7,7 @@ addresses that serve the same clients, such as a subnet.
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections import Counter
 from collections.abc import Collection, Set
@@ -18,7 +19,7 @@ from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
 from .lease import SELF, is_taken
-from .subnet_leases import SILENT_SHARE, TRUSTED, SubnetLeases
+from .subnet_leases import TRUSTED, VACATED, SubnetLeases
 
 _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
@@ -120,9 +121,19 @@ class FreeAddresses:
 
     def _count_free(self, block: BlockLeases, subnet: SubnetLeases, address: Address, change: int) -> None:
         if block.doubts and address in block.doubts:
+            if change > 0 and block.doubts[address] == VACATED and VACATED in subnet.doubted:
+                # Leases end in order, but a restart, an edit or a partner adds addresses block by block.
+                latest = next(reversed(subnet.doubted[VACATED]))
+                subnet.are_vacated_sorted &= self._vacated_at(latest) <= self._vacated_at(address)
             subnet.count_doubted(address, block.doubts[address], change)
         else:
             subnet.count_free(block.index, change)
+
+    def _vacated_at(self, address: Address) -> float:
+        """Return when a free address's lease ended; infinity while its record is being replaced."""
+        block = self._block_at(address)
+        ended = block.bindings[address - block.first]
+        return math.inf if ended is None else ended.expires_at
 
     def set_doubt(self, address: Address, since: float) -> None:
         """Record an address's place in the order of allocation, such as ``since`` when its possible user is silent."""
@@ -245,7 +256,7 @@ class FreeAddresses:
         return max(subnet.free_as_safe_as(TRUSTED), subnet.surplus())
 
     def oldest_doubt(self, scope: ScopeNumber) -> float | None:
-        """Return when the longest silence began that puts a free address of a scope in doubt, None without one."""
+        """Return the least doubt about a scope's free addresses, such as the start of a silence; None without one."""
         doubted = self._subnets[scope].doubted
         return min(doubted) if doubted else None
 
@@ -285,10 +296,9 @@ class FreeAddresses:
     def is_kept_for_absent(self, index: BlockIndex) -> bool:
         """Return whether a block has vacated addresses, and is not beyond its scope's limit of them."""
         block = self._blocks[index]
-        return any(
-            block.doubts[address] < SILENT_SHARE and self._subnet_of(block, address).surplus() < len(block.free)
+        return bool(block.doubts) and any(
+            block.doubts.get(address) == VACATED and self._subnet_of(block, address).surplus() < len(block.free)
             for address in block.free
-            if address in block.doubts
         )
 
     def blocks_with_free(self, scope: ScopeNumber) -> list[BlockIndex]:
@@ -307,7 +317,11 @@ class FreeAddresses:
         return [address for address in free if address not in block.doubts] if block.doubts else free
 
     def _longest_doubted(self, scope: ScopeNumber) -> Collection[Address]:
-        doubted = self._subnets[scope].doubted
+        subnet = self._subnets[scope]
+        doubted = subnet.doubted
+        if not subnet.are_vacated_sorted and VACATED in doubted:
+            doubted[VACATED] = dict.fromkeys(sorted(doubted[VACATED], key=self._vacated_at))
+            subnet.are_vacated_sorted = True
         return doubted[min(doubted)] if doubted else ()
 
     def pick_free(self, identity: bytes, scope: ScopeNumber = HOME_SCOPE) -> Address | None:

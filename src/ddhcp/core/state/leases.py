@@ -504,9 +504,9 @@ class LeaseTable(FreeAddresses):
     def end(self, lease: Lease, state: LeaseState, now: float) -> None:
         """Free an address and remember its client; ``state`` is RELEASED or EXPIRED."""
         require(lease.state in ASSIGNED, "only a client's binding ends")
+        lease.expires_at = now  # first, since the index of free addresses is ordered by it
         self._count(lease, lease.state, state)
         lease.state = state
-        lease.expires_at = now
         lease.ending = NOT_ENDING
         lease.is_pending = False
 

@@ -35,9 +35,8 @@ from .peers import Peers
 from .replica_sets import ReplicaSet
 from .subnet_leases import TRUSTED, VACATED
 
+SILENT_SHARE: Final = -1e300  # step 4: above ``VACATED``, and below any real instant
 CLAIMED_NOW: Final = math.inf  # step 6
-# Vacated addresses are grouped by week, which keeps the groups few. A restart loses only the order within a group.
-_WEEK_S: Final = 7 * 86400.0
 MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, while this node has heard nobody
 _NO_OWNER: Final = SELF  # for a block without a silent former owner; this node is always ``TRUSTED``
 NOTICE_S: Final = 1  # a relayed claim of this length closes no block, and only names a silent node that may use it
@@ -189,11 +188,9 @@ class Silences:
         return max([self._of_suspect(node, replicas, now) for node in suspects], default=TRUSTED)
 
     def _of_absent_client(self, address: Address) -> float:
-        """Return the place of a vacated address in the order of allocation, and ``TRUSTED`` for any other address."""
+        """Return ``VACATED`` if an address awaits its last client, even behind an offer; else ``TRUSTED``."""
         ended = self._leases.last_client(address) or self._leases.at(address)
-        if ended is None or is_taken(ended.state) or not self._awaits_absent_clients:
-            return TRUSTED
-        return VACATED + ended.expires_at // _WEEK_S
+        return VACATED if ended is not None and not is_taken(ended.state) and self._awaits_absent_clients else TRUSTED
 
     def review(self, replicas: ReplicaSet, now: float) -> None:
         """Work out again which free addresses of a block are doubted, and update the lease table."""

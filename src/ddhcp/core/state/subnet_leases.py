@@ -16,8 +16,7 @@ from ..instants import LONG_AGO
 from .client_index import ClientIndex
 
 TRUSTED: Final = -math.inf  # in place of the start of a silence: no silent node can have leased the address
-VACATED: Final = -1e15  # plus the number of the week in which the lease ended
-SILENT_SHARE: Final = -1e14  # above all vacated addresses, and below any real instant
+VACATED: Final = -2e300  # likewise, but the address's last client may return
 MAX_VACATED: Final = 1024  # per scope; a node holds no further blocks for the sake of absent clients
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
@@ -27,6 +26,7 @@ class SubnetLeases:
 
     ``free_count``: how many addresses this node can allocate.
     ``doubted``: the doubted ones among them, by their place in the order of allocation.
+    ``are_vacated_sorted``: the vacated ones stand in the order in which their leases ended.
     ``with_free``: the number of the trusted ones, by block.
     ``free_elsewhere``: by node, how many free addresses only that node may allocate.
     ``used``: how many dynamic addresses are bound. ``own``: how many of those are in blocks that this node announces.
@@ -37,6 +37,7 @@ class SubnetLeases:
     __slots__ = (
         "_quarantined",
         "allocated",
+        "are_vacated_sorted",
         "clients",
         "doubted",
         "free_count",
@@ -54,6 +55,7 @@ class SubnetLeases:
         self.free_count = self.used = self.own = self.allocated = 0
         self.with_free: dict[BlockIndex, int] = {}
         self.doubted: dict[float, dict[Address, None]] = {}
+        self.are_vacated_sorted = True
         self.free_elsewhere: dict[NodeIdentity, int] = {}
         self.offers: dict[Address, None] = {}
         # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
@@ -87,7 +89,7 @@ class SubnetLeases:
 
     def surplus(self) -> int:
         """Return by how many the trusted and vacated addresses exceed ``MAX_VACATED``; negative if they are fewer."""
-        return self.free_as_safe_as(SILENT_SHARE) - MAX_VACATED
+        return self.free_as_safe_as(VACATED) - MAX_VACATED
 
     def count_free_at(self, node: NodeIdentity, change: int) -> None:
         """Adjust the number of free addresses at another node."""
