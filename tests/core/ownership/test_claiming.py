@@ -187,7 +187,7 @@ def test_a_first_lease_within_the_claim_lifetime_is_announced_within_a_second() 
 def test_a_new_lease_extends_a_claim_that_was_shortened() -> None:
     """Otherwise the lease could outlast the claim that peers know."""
     pool = Pool(POOL.prefix, 27, 32)
-    swarm = claimed(1, replace(CONFIG, pool=pool))
+    swarm = claimed(1, replace(CONFIG, pool=pool, is_mesh_node=True))  # a LAN would keep the long claim
     address = lease(swarm, 0)
     swarm.run_for(1)
     swarm.client_sends(0, message(c.RELEASE, ciaddr=address))
