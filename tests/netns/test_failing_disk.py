@@ -12,6 +12,7 @@ import random
 import shutil
 import signal
 import sqlite3
+import struct
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -131,7 +132,9 @@ def assert_recovered(site: Site) -> None:
 def reader(site: Site) -> Iterator[None]:
     """Hold a reader's lock, so that reopening the database does not free space by deleting the write-ahead log."""
     with open(site.disk / "leases.sqlite", "rb") as database:
-        fcntl.lockf(database, fcntl.LOCK_SH | fcntl.LOCK_NB, _SHARED_SIZE, _SHARED_AT)
+        # A lock of the process would end when a check closes its own descriptor of the file (fcntl(2)).
+        lock = struct.pack("@hhqqi0q", fcntl.F_RDLCK, os.SEEK_SET, _SHARED_AT, _SHARED_SIZE, 0)
+        fcntl.fcntl(database, fcntl.F_OFD_SETLK, lock)
         yield
 
 
