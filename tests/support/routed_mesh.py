@@ -23,7 +23,8 @@ class RoutedMesh(VirtualMesh):
 
     def __init__(self, nodes: int, links=(), *, seed: int = 0) -> None:
         self.links = set(links)
-        self.routed = Counter()
+        self.routed = Counter()  # the receiver is None if no node has the address
+        self.moved = {}  # the routed addresses of the nodes that have left their first one
         super().__init__(nodes, replace(MESH, keys=KeyRing(_KEY, (_KEY,))), seed=seed)
 
     def join(self) -> int:
@@ -56,8 +57,11 @@ class RoutedMesh(VirtualMesh):
         if not isinstance(effect, f.SendUnicast) or effect.destination.startswith(b"\xfe\x80"):
             super()._perform(number, effect)
             return
-        receiver = effect.destination[-1] - 1
+        addresses = [self.moved.get(each, routed_address(each)) for each in range(len(self.nodes))]
+        receiver = addresses.index(effect.destination) if effect.destination in addresses else None
         self.routed[number, receiver] += 1
+        if receiver is None:
+            return
         self._sequence += 1
-        event = e.SwarmReceived(effect.data, routed_address(number), False)
+        event = e.SwarmReceived(effect.data, addresses[number], False)
         heapq.heappush(self._in_flight, (self.now + _ROUTE_DELAY_S, self._sequence, receiver, event))

@@ -44,6 +44,17 @@ def test_two_neighbours_of_the_named_node_meet_each_other():
     assert mesh.keeps_address(1, last)
 
 
+def test_a_neighbour_is_introduced_at_its_new_routed_address():
+    mesh = RoutedMesh(2, links=[(0, 1)])
+    mesh.moved[1] = routed_address(9)
+    mesh.live(300)
+    last = mesh.join()
+    mesh.live(20)
+    assert mesh.routed[last, 1]
+    assert not mesh.routed[last, None]
+    assert mesh.keeps_address(1, last)
+
+
 @pytest.mark.parametrize("links", [[(1, 2)], [(0, 1), (0, 2), (1, 2)]], ids=["one link", "all links"])
 def test_neighbours_go_on_by_the_route_when_their_link_fades(links):
     mesh = RoutedMesh(3, links)
@@ -118,13 +129,12 @@ def test_a_new_neighbour_on_the_link_needs_no_room(full_mesh):
 
 
 @pytest.mark.interpreted
-def test_a_node_that_returns_at_a_new_address_needs_no_further_room(full_mesh, monkeypatch):
+def test_a_node_that_returns_at_a_new_address_needs_no_further_room(full_mesh):
     mesh = full_mesh
     mesh.arrive(2, gap_s=10)
     mesh.stopped.add(2)
     mesh.run_for(400)
-    addresses = [routed_address(0), routed_address(1), routed_address(2)[:-2] + b"\x99\x03"]
-    monkeypatch.setattr("support.routed_mesh.routed_address", addresses.__getitem__)
+    mesh.moved[2] = routed_address(9)
     mesh.stopped.clear()
     mesh.live(20)
     assert mesh.keeps_address(1, 2)

@@ -393,6 +393,22 @@ def test_a_silent_nodes_spare_block_is_not_adopted_and_returns_to_its_owner() ->
     assert states(swarm, index) == [4, 2, 2]
 
 
+def test_a_block_with_leases_is_not_adopted_for_a_client_while_its_owner_may_serve_beyond_a_partition() -> None:
+    """As the claim expires, clients ask for an address that the owner keeps renewing for another client."""
+    swarm = swarm_of(2, replicas=0, peer_down_after_s=10 * LEASE_S)
+    address = lease(swarm, 0)
+    swarm.run_for(30)
+    swarm.cut = lambda sender, receiver: True
+    for client in range(2, 160):  # until well after the claim's expiry
+        swarm.client_sends(0, message(c.REQUEST, xid=client, ciaddr=address))
+        swarm.client_sends(1, message(c.DISCOVER, client, o50=address))
+        swarm.run_for(5)
+    swarm.client_sends(1, message(c.REQUEST, client=200, o50=address))
+    swarm.run_for(10)
+    assert {answer.node for answer in swarm.answers if answer.message.yiaddr == address} == {0}
+    assert states(swarm, POOL.index_of(address)) == [4, 2]
+
+
 def test_the_owner_is_asked_by_unicast_before_adoption() -> None:
     """Otherwise multicast loss would get every block with a short claim adopted."""
     config = NodeConfig(
