@@ -22,7 +22,7 @@ from ddhcp.daemon.shared_config import document
 from ddhcp.daemon.shared_config.change_log import Origin
 from ddhcp.daemon.shared_config.manager import Runtime
 from ddhcp.settings import Settings, combine, load
-from support.shared_config import run_inline
+from ddhcp.testbed.virtual.host import run_inline
 
 LAN = interfaces.Interface("lan0", 1, b"\2\0\0\0\0\1", 1500, True, (0x0A000002, 24), None)
 RELAYED = '[[subnet]]\nnetwork = "10.5.0.0/24"\nrelays = "10.5.0.1"\n'

@@ -13,10 +13,10 @@ from ddhcp.daemon.api.commands import API_VERSION, Answer
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.daemon.logs.recent import RecentEvents
-from ddhcp.daemon.wiring import build_api
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, Histogram
+from ddhcp.testbed.virtual.host import VirtualHost
 from support.shared_config import config_manager
 from support.virtual_swarm import VirtualSwarm
 
@@ -26,33 +26,20 @@ SERVER_ID = 0x0A000001
 CLASSIC = b"\xfe\x80" + bytes(13) + b"\x99"
 
 
-class Host:
-    """A node of a virtual swarm, with links that are up and a store that works."""
+class Host(VirtualHost):
+    """A node of a virtual swarm, whose store and names a test can make fail."""
 
     def __init__(self, swarm: VirtualSwarm, number: int, store: Path | None = None) -> None:
-        self.swarm, self.number = swarm, number
         self.recent = RecentEvents()
-        self.node = swarm.nodes[number]
         self.drained = False
         self.uptime_s = 10.0
         self.store_error: str | None = None
         self.names_error: str | None = None
-        self.shared_config = config_manager(self.node, self.feed_event, store)
-        self.api = build_api(swarm.nodes[number], self, self.recent, clock=lambda: swarm.now)
-
-    def feed_event(self, event: e.Event) -> None:
-        self.swarm.feed(self.number, event)
-
-    def statistics(self) -> dict[str, int]:
-        return self.swarm.nodes[self.number].statistics()
-
-    def dns_name(self, address: int) -> str | None:
-        return None
+        super().__init__(swarm, number, config_manager(swarm.nodes[number], self.feed_event, store), self.recent)
 
     def daemon_state(self) -> DaemonState:
-        return DaemonState(
-            "server0", True, ("client0",), (), "sqlite", self.store_error, self.uptime_s, names_error=self.names_error
-        )
+        healthy = super().daemon_state()
+        return replace(healthy, store_error=self.store_error, uptime_s=self.uptime_s, names_error=self.names_error)
 
     def drain(self) -> None:
         self.drained = True

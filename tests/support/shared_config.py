@@ -6,23 +6,14 @@ from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import IPv4Network
 from pathlib import Path
-from typing import Any
 
-from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig
 from ddhcp.core import events as e
 from ddhcp.daemon.core_config import node_config
-from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.daemon.shared_config.manager import ConfigManager, Runtime
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import Settings, failover
-
-
-def run_inline(work: Callable[[], Any]) -> Deferred[Any]:
-    try:
-        return settled(work())
-    except (ValueError, StartError) as error:
-        return settled(error)
+from ddhcp.testbed.virtual.host import run_inline
 
 
 def unstarted_manager(network: str = "10.0.0.0/20", store: Path | None = None) -> ConfigManager:

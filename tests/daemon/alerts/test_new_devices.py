@@ -14,9 +14,9 @@ from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_DEVICES, Outbox
 from ddhcp.dhcp import constants as c
 from ddhcp.settings import parse
+from ddhcp.testbed.virtual.host import run_inline
 from support.lived_in.network import ANNEX, GUESTS, HOME, newcomer
 from support.lived_in.virtual import lived_in
-from support.shared_config import run_inline
 from support.slow_link import slow_down
 
 __all__ = ["lived_in"]

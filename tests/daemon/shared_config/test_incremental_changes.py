@@ -30,9 +30,9 @@ from ddhcp.daemon.shared_config.overlay import Effective, overlay
 from ddhcp.daemon.shared_config.records import Changes, Record, RecordMap
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import Settings, dhcp, parse
+from ddhcp.testbed.virtual.host import run_inline
 from support.api_host import lease
 from support.cluster import Cluster, pass_time, reserved, restart
-from support.shared_config import run_inline
 
 LOCAL = """
 class = [{ name = "printers" }]
