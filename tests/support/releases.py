@@ -19,6 +19,7 @@ COMMITS = {
     "0.7.0": "4ae3c7fc",
     "0.8.0": "111b5618",
     "0.9.0": "1324bd0f",
+    "0.10.0": "7769a99d",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
