@@ -6,7 +6,6 @@ the API returns it (``Lease`` and ``Lease6`` in ``replies.py``); only a DHCPv6 r
 
 from __future__ import annotations
 
-import heapq
 import re
 from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv6Network
@@ -15,6 +14,7 @@ from typing import Any
 
 from .client_ids import identifiers_of, mac_within, read_identifier
 from .ipv6_subjects import read_duid, read_prefix
+from .lease_counts import ENDED_STATES
 from .vendors import vendor_of
 
 Row = dict[str, Any]
@@ -113,37 +113,47 @@ def _word_matcher(word: str) -> Callable[[Row], bool]:
 
 
 class Ranking:
-    """Sorts the client list by one column, keeping only the first ``count`` rows to bound memory."""
+    """Chooses ``count`` rows of the client list, in bounded memory, and sorts them by one column.
+
+    A server remembers many departed guests, so ended leases get only the places that the *current* ones leave.
+    """
 
     def __init__(self, column: str, count: int | None, *, is_descending: bool = False) -> None:
         self._key = COLUMNS[column]
         self._count = count
-        self._address = COLUMNS["address"]
         self._is_descending = is_descending
-        self._valued: list[Row] = []  # the rows with a value in the column
-        self._others: list[Row] = []  # those without, which come last
+        self._current: list[Row] = []
+        self._ended: list[Row] = []
         self.total = 0
         self.last_wanted: Row | None = None  # no client that sorts after it is within the row limit
 
+    @property
+    def is_full(self) -> bool:
+        """Whether current leases take all places, so that rows which sort later need not be read."""
+        return self._count is not None and len(self._current) >= self._count
+
     def add(self, rows: Iterable[Row]) -> None:
-        """Add clients to the list, discarding those that sort beyond the row limit."""
+        """Add clients to the list, discarding those that are beyond the row limit."""
         for row in rows:
             self.total += 1
-            (self._others if self._key(row) is None else self._valued).append(row)
-        if self._count is not None and len(self._valued) > 2 * self._count:
-            self._valued = self._first(self._count)
-            self.last_wanted = self._valued[-1] if self._valued else None
-        if self._count is not None:
-            del self._others[self._count :]
+            (self._ended if row["state"] in ENDED_STATES else self._current).append(row)
+        if self._count is None:
+            return
+        if len(self._current) > 2 * self._count:
+            self._current = self._sorted(self._current)[: self._count]
+            self.last_wanted = self._current[-1] if self._current else None
+        if len(self._ended) > 2 * self._count:
+            self._ended = self._sorted(self._ended)[: self._count]
 
-    def _first(self, count: int) -> list[Row]:
-        choose = heapq.nlargest if self._is_descending else heapq.nsmallest
-        return choose(count, self._valued, key=lambda row: (self._key(row), self._address(row)))
+    def _sorted(self, rows: list[Row]) -> list[Row]:
+        valued = [row for row in rows if self._key(row) is not None]
+        valued.sort(key=lambda row: (self._key(row), address_order(row)), reverse=self._is_descending)
+        return valued + sorted((row for row in rows if self._key(row) is None), key=address_order)
 
-    def rows(self) -> list[Row]:
-        """Return the sorted clients, up to the row limit."""
-        rows = [*self._first(len(self._valued)), *self._others]
-        return rows if self._count is None else rows[: self._count]
+    def rows(self, skip: int = 0) -> list[Row]:
+        """Return the chosen clients, sorted. ``skip``: the number of places that earlier pages have taken."""
+        by_place = self._sorted(self._current) + self._sorted(self._ended)
+        return self._sorted(by_place[skip : self._count])
 
 
 def less_complete(nodes: Row, others: Row) -> Row:

@@ -19,11 +19,11 @@ from typing import Any, Final
 
 from . import client_ids
 from .client_ids import Row
+from .lease_counts import ENDED_STATES
 from .vendors import vendor_of
 
 Object = dict[str, Any]
 
-ENDED_STATES: Final = ("kept", "released", "expired")  # "kept": over, but the address is not free yet
 _HOST_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", re.ASCII | re.IGNORECASE)
 
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
+
+ENDED_STATES: Final = ("kept", "released", "expired")  # "kept": over, but the address is not free yet
 
 
 def count_leases(status: Mapping[str, Any]) -> tuple[int, int]:

@@ -16,6 +16,7 @@ from ..control_protocol import commands
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.client_search import FIRST_CURSORS
 from ..control_protocol.commands import Reply
+from ..control_protocol.lease_counts import ENDED_STATES
 from ..control_protocol.map_parts import joined_map
 from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
@@ -107,24 +108,22 @@ class Daemon:
             yield from page["blocks"]
 
     def leases(self, limit: int | None = None, **arguments: object) -> Iterator[replies.AnyLease]:
-        """Yield up to ``limit`` leases."""
+        """Yield leases until ``limit`` current ones are among them. Ended leases do not count."""
         after = None
-        remaining = limit
-        while remaining is None or remaining > 0:
-            answer = self.ask(
-                commands.LEASES,
-                after=after,
-                limit=STREAMING_PAGE_SIZE if remaining is None else min(STREAMING_PAGE_SIZE, remaining),
-                **arguments,
-            )
+        current = 0
+        page_size = min(STREAMING_PAGE_SIZE, limit or STREAMING_PAGE_SIZE)
+        while True:
+            answer = self.ask(commands.LEASES, after=after, limit=page_size, **arguments)
             if answer.get("family") != arguments.get("family"):  # an older daemon, which has answered for IPv4
                 return
-            rows = answer["leases"]
-            yield from rows
-            remaining = None if remaining is None else remaining - len(rows)
-            after = answer.get("next")
-            if after is None:
+            for row in answer["leases"]:
+                yield row
+                current += row["state"] not in ENDED_STATES
+                if current == limit:
+                    return
+            if (after := answer.get("next")) is None:
                 return
+            page_size = STREAMING_PAGE_SIZE
 
     def clients_about(self, subject: str, family: int | None = None) -> Iterator[replies.AnyLease]:
         """Yield the leases with this MAC address, identifier or host name. An older daemon yields all leases.

@@ -113,7 +113,7 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     limit = options.limit or None
     if options.json:  # "leases" keeps its meaning from version 0.1: this node only
         wants_ipv4, _ = _families(options)
-        local = daemon.leases(limit, search=options.search, state=options.state) if wants_ipv4 else ()
+        local = _by_address(daemon, limit, search=options.search, state=options.state) if wants_ipv4 else ()
         return {"leases": list(local), "clients": shown4, "clients6": shown6, "nodes": nodes}
 
     def table(rows: Sequence[replies.Lease]) -> None:
@@ -122,11 +122,10 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     if shown4 or not shown6:  # if there are no leases at all, the empty IPv4 table says so
         show_rows(iter(shown4), table, views.CLIENT_COLUMNS, views.client_cells)
     _show_ipv6(options, shown6, is_below=bool(shown4))
-    if _needs_only_first_rows(options) and len(shown4) == limit:
-        # The other leases were not fetched, so the daemon counts them. Its count includes the last row shown.
-        more4 = daemon.count_clients(shown4[-1]["address"]) - 1
-    else:
-        more4 = ranking4.total - len(shown4)
+    more4 = ranking4.total - len(shown4)
+    if _needs_only_first_rows(options) and ranking4.is_full:
+        # The later leases were not fetched, so the daemon counts them. Its count includes the last row shown.
+        more4 += daemon.count_clients(shown4[-1]["address"]) - 1
     more6 = ranking6.total - len(shown6)
     if more := more4 + more6:
         print(f"ddhcpctl: {more} more are not shown; --limit 0 shows all", file=sys.stderr)
@@ -165,10 +164,22 @@ def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     return None
 
 
+def _by_address(daemon: Daemon, limit: int | None, **filters: object) -> Iterator[Printed]:
+    """Return up to ``limit`` of this node's IPv4 leases. Without a limit, they are streamed."""
+    if limit is None:
+        return daemon.leases(None, **filters)
+    rows = list(daemon.leases(limit, **filters))
+    if len(rows) <= limit:
+        return iter(rows)
+    ranking = Ranking("address", limit)
+    ranking.add(map(dict, rows))
+    return iter(ranking.rows())
+
+
 def _local_leases(daemon: Daemon, options: argparse.Namespace, family: int | None) -> Iterator[Printed]:
     filters = {"search": options.search, "state": options.state, "copies": options.copies, "family": family}
     if family is None and is_in_order(options.sort, is_descending=options.reverse):
-        return daemon.leases(options.limit or None, **filters)
+        return _by_address(daemon, options.limit or None, **filters)
     ranking = Ranking(options.sort, options.limit or None, is_descending=options.reverse)
     ranking.add(map(with_vendor, daemon.leases(None, **filters)))
     return iter(ranking.rows())

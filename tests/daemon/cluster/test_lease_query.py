@@ -163,3 +163,12 @@ def test_the_result_is_truncated_at_the_client_limit(monkeypatch: pytest.MonkeyP
     found = nodes(2, 40).round()
     assert len(found.clients) == 50
     assert found.is_truncated
+
+
+@pytest.mark.parametrize("present", [range(1, 6), range(95, 100)])
+def test_ended_leases_make_room_for_present_devices(monkeypatch: pytest.MonkeyPatch, present: range) -> None:
+    monkeypatch.setattr(lease_query, "MAX_CLIENTS", 50)
+    leases = [client(address, "leased" if address in present else "expired") for address in range(1, 100)]
+    found = Nodes({b"a" * 16: leases}).round()
+    assert [each.client.address for each in found.clients if each.client.state == "leased"] == list(present)
+    assert (len(found.clients), found.is_truncated) == (50, False)

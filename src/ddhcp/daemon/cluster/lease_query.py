@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
+from ...control_protocol.lease_counts import ENDED_STATES
 from ...core.pool import FIRST_SLOT
 from .messages import Client, ClientsReply, ClientsRequest
 from .requests import END, Address, Outcome, Requests, RoundTrips
@@ -56,7 +57,7 @@ class QueryResult:
     """The result of the lease query to all nodes that started at ``at``.
 
     ``clients`` is in address order and keeps earlier results of unreachable nodes. ``missing`` gives the reason for
-    each node without a reply. ``is_truncated``: there are more than MAX_CLIENTS.
+    each node without a reply. ``is_truncated``: there are more than MAX_CLIENTS, even without ended leases.
     """
 
     at: float
@@ -89,6 +90,7 @@ class LeaseQuery:
         self._open: dict[Address, bool] = {}  # the unfinished nodes, and whether each is expected to reply
         self._has_progressed = False  # a node has finished since the result was last built
         self._clients: dict[int, ReportedLease] = {}  # by address
+        self._ended: set[int] = set()  # the addresses of the ended leases among them, which give way to others
         self._missing: dict[Address, str] = {}
         self._silent: set[Address] = set()  # in the last round
         self._unanswered_at: dict[Address, float] = {}  # the silent nodes of the last result, which this outlasts
@@ -125,6 +127,7 @@ class LeaseQuery:
     def _begin_round(self, now: float) -> None:
         self._began_at = now
         self._clients = {}
+        self._ended = set()
         self._missing = {}
         self._is_truncated = False
         for target in self._targets(now):
@@ -145,6 +148,7 @@ class LeaseQuery:
     def forget(self, address: int) -> None:
         """Remove an ended lease from the result at once. The next round of queries would take seconds."""
         self._clients.pop(address, None)
+        self._ended.discard(address)
         if self.result is not None:
             others = tuple(lease for lease in self.result.clients if lease.client.address != address)
             self.result = replace(self.result, clients=others)
@@ -171,10 +175,8 @@ class LeaseQuery:
             return None
         if reply.is_private:
             self._missing[source] = "private"
-        room = MAX_CLIENTS - len(self._clients)
-        for client in filter(self._is_wanted, reply.clients[:room]):
+        for client in filter(self._is_wanted, reply.clients):
             self._add_lease(ReportedLease(source, now, client))
-        self._is_truncated = self._is_truncated or len(reply.clients) > room
         self._open[source] = True  # a node that has replied is expected to finish
         continues_in_other_family = (reply.following >= FIRST_SLOT) != self._ipv6
         return END if self._is_truncated or continues_in_other_family else reply.following
@@ -211,6 +213,7 @@ class LeaseQuery:
         self._has_progressed = False
         if not self._open:
             self._clients = {}
+            self._ended = set()
             self._missing = {}
             self._paused_until = now + max(MIN_PAUSE_S, PAUSE_FACTOR * (now - self._began_at))
 
@@ -226,9 +229,22 @@ class LeaseQuery:
 
     def _add_lease(self, reply: ReportedLease) -> None:
         """Add a lease reported by a peer to the query result, keeping one lease per address."""
-        before = self._clients.setdefault(reply.client.address, reply)
-        if before is not reply and _precedence(reply) > _precedence(before):
-            self._clients[reply.client.address] = reply
+        address = reply.client.address
+        before = self._clients.get(address)
+        if before is not None and _precedence(reply) <= _precedence(before):
+            return
+        self._clients[address] = reply
+        if reply.client.state in ENDED_STATES:
+            self._ended.add(address)
+        else:
+            self._ended.discard(address)
+        if len(self._clients) <= MAX_CLIENTS:
+            return
+        if self._ended:
+            del self._clients[self._ended.pop()]
+        else:
+            del self._clients[address]
+            self._is_truncated = True
 
 
 def _precedence(reply: ReportedLease) -> tuple[bool, float]:

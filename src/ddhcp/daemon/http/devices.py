@@ -16,6 +16,7 @@ from typing import Final
 from ...control_protocol import client_ids, commands
 from ...control_protocol.client_search import address_order, folded, less_complete, matcher
 from ...control_protocol.devices import Device, Devices, lease_identifiers, running
+from ...control_protocol.lease_counts import ENDED_STATES
 from ..api.commands import API_VERSION
 from .queries import CLIENTS_TTL_S, ROWS_PER_STEP, Object, Queries, network_of
 
@@ -65,16 +66,20 @@ async def _collect(queries: Queries, *, quick: bool = False, about: str | None =
 
 
 async def _leases(queries: Queries, family: int, *, quick: bool, about: str | None) -> tuple[list[Object], Object]:
-    leases: list[Object] = []
+    """Fetch the leases of one family. Only current ones count towards a limit; ended ones get the remaining room."""
+    current: list[Object] = []
+    ended: list[Object] = []
     replied = Object()
     async for answer in queries.swarm_leases(family, quick=quick, about=about):
-        leases += answer["leases"]
+        for row in answer["leases"]:
+            (ended if row["state"] in ENDED_STATES else current).append(row)
         replied = answer["nodes"]
-        if len(leases) > MAX_DEVICES:
-            return leases, replied | {"too_many_clients": True}
-        if quick and len(leases) >= ROWS_PER_STEP:
+        if len(current) > MAX_DEVICES:
+            return current, replied | {"too_many_clients": True}
+        del ended[MAX_DEVICES - len(current) :]
+        if quick and len(current) >= ROWS_PER_STEP:
             break
-    return leases, replied
+    return current + ended, replied
 
 
 async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, about: str | None) -> Object:
@@ -113,6 +118,11 @@ async def _reservation_pages(queries: Queries, about: str | None, *, quick: bool
     return rows
 
 
+def _has_left(device: Device) -> bool:
+    """Return whether only ended leases are known of a device. Such devices come last in every order."""
+    return not SHOWN["current"](device)
+
+
 async def list_devices(
     queries: Queries, *, search: str, show: str, subnet: str | None, sort: str, descending: bool, quick: bool,
     skip: int, limit: int,
@@ -121,7 +131,7 @@ async def list_devices(
     network = network_of(subnet) if subnet else None
     ttl_s = SEARCH_TTL_S if search else CLIENTS_TTL_S
     known, nodes = await queries.cached(("devices", quick), ttl_s, lambda: queries.scan(_collect(queries, quick=quick)))
-    devices: Iterable[Device] = filter(SHOWN[show], islice(known.by_id.values(), MAX_DEVICES))
+    devices: Iterable[Device] = filter(SHOWN[show], sorted(known.by_id.values(), key=_has_left)[:MAX_DEVICES])
     if network is not None:
         devices = (
             device
@@ -134,7 +144,7 @@ async def list_devices(
     keyed = [(ORDERS[sort](device), device) for device in devices]
     ordered = sorted(((key, device) for key, device in keyed if key is not None), key=itemgetter(0), reverse=descending)
     without_value = [device for key, device in keyed if key is None]
-    listed = [device for _, device in ordered] + without_value
+    listed = sorted([device for _, device in ordered] + without_value, key=_has_left)
     rows = [device.as_json() for device in listed[skip : skip + limit]]
     return {"api": API_VERSION, "devices": rows, "total": len(listed), "nodes": nodes}
 

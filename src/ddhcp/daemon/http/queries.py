@@ -29,9 +29,8 @@ from ...control_protocol.client_search import (
     with_vendor,
 )
 from ...control_protocol.commands import Command, Reply
-from ...control_protocol.devices import ENDED_STATES
 from ...control_protocol.explanation import explain
-from ...control_protocol.lease_counts import count_leases
+from ...control_protocol.lease_counts import ENDED_STATES, count_leases
 from ...control_protocol.map_parts import joined_map
 from ...control_protocol.name_lookup import AmbiguousName
 from ...settings import dhcp
@@ -278,17 +277,19 @@ class Queries:
         may_stop_early = is_in_order(sort, is_descending=descending) and (quick or can_daemon_count)
         network = network_of(subnet) if subnet else None
 
+        def is_page_full() -> bool:
+            return ranking.total >= rows_needed if states.issubset(ENDED_STATES) else ranking.is_full
+
         async def read_family(version: int) -> tuple[Object, int]:
             """Add one family's leases to the ranking. Return ``nodes``, and how many matching leases were not read."""
             # DHCPv6 leases come in no order, so all must be read, unless IPv4 leases, which sort first, fill the page.
-            must_read_all = version == 6 and not quick and ranking.total < rows_needed
+            must_read_all = version == 6 and not quick and not is_page_full()
             pages = self._subnet_leases(network, quick) if network else self.swarm_leases(version, quick=quick)
             replied: Object = {}
             async for page in pages:
                 replied = page["nodes"]
                 ranking.add(row for row in page["leases"] if row["state"] in states and matches(row))
-                is_page_full = ranking.total >= rows_needed
-                if is_page_full and may_stop_early and not must_read_all:
+                if is_page_full() and may_stop_early and not must_read_all:
                     return replied, 0 if quick else await self._count(version, page["next"], states)
             return replied, 0
 
@@ -298,7 +299,7 @@ class Queries:
             replied, unread_of_family = await read_family(version)
             nodes = less_complete(nodes, replied)
             unread += unread_of_family
-        return {"api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + unread, "nodes": nodes}
+        return {"api": API_VERSION, "clients": ranking.rows(skip), "total": ranking.total + unread, "nodes": nodes}
 
     async def _count(self, family: int, after: object, states: set[str]) -> int:
         """Count the leases of all nodes that are in one of ``states``, starting at the cursor ``after``."""

@@ -52,7 +52,7 @@ ENDPOINTS = (
             "subnet": string("Only leases in this IPv4 or IPv6 network, whatever the family", maxLength=MAX_SEARCH),
             "sort": string("Sort column", enum=list(COLUMNS), default="address"),
             "descending": boolean("Reverse the order", default=False),
-            "skip": unsigned("Rows to skip", maximum=MAX_SKIPPED, default=0),
+            "skip": unsigned("Rows to skip; ended leases fill the last pages", maximum=MAX_SKIPPED, default=0),
             "limit": LIMIT,
         },
     ),

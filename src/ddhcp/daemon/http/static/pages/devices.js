@@ -135,7 +135,7 @@ function isAddress(text) {
 
 export function Devices({ query: { search, show: chosen, subnet, sort, descending, at } }) {
   const address = search && isAddress(search.trim()) ? search.trim() : null;
-  const show = chosen ?? (address ? "all" : undefined); // an ended lease names the last holder even without a history
+  const show = chosen ?? (search ? "all" : undefined); // a search finds absent devices too, after the present ones
   const [limit, setLimit] = useState(PAGE);
   const path = withQuery("devices", { search: search?.trim(), show, subnet, sort, descending, limit });
   const isPlain = !search && !subnet && !sort && limit === PAGE;
