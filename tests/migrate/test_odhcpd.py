@@ -1,4 +1,4 @@
-"""OpenWrt's DHCPv6 service moves to ddhcp where its prefix is fixed, or is a /64."""
+"""OpenWrt's DHCPv6 service moves to ddhcp."""
 
 from __future__ import annotations
 
@@ -84,7 +84,8 @@ def test_a_client_renews_its_lease_with_the_duid_of_odhcpd(tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("network", "networks"),
     [
-        (NETWORK + PROVIDER, []),
+        (NETWORK + PROVIDER, ["::/64"]),
+        (NETWORK.replace("ip6assign 60", "ip6assign 80") + PROVIDER, []),
         (NETWORK.replace("ip6assign 60", "ip6assign 64") + PROVIDER, ["::/64"]),
         (NETWORK + "list ip6class local\n" + PROVIDER, ["fd00:1:0:10::/64"]),
         (NETWORK.replace("ip6assign 60", "ip6addr 2001:db8::1/64") + PROVIDER, ["2001:db8::/64"]),
@@ -96,3 +97,13 @@ def test_which_prefixes_move(tmp_path: Path, network: str, networks: list[str]) 
     result = Imported6(tmp_path, {"dhcp": DHCP, "network": network}, LAN)
     assert [each["network"] for each in result.document["subnet"][1:]] == networks
     assert bool(result.noted("odhcpd keeps serving DHCPv6")) == (not networks) == (len(commands(result)) == 1)
+
+
+@pytest.mark.parametrize("delegates", [0, 1])
+def test_of_a_providers_60_the_first_64_is_served_and_the_loss_is_named(tmp_path: Path, delegates: int) -> None:
+    dhcp = DHCP.replace("option ra server", f"option dhcpv6_pd {delegates}")
+    result = Imported6(tmp_path, {"dhcp": dhcp, "network": NETWORK + PROVIDER}, LAN)
+    result._own = ((int(IPv6Address("2001:db8:0:10::1")), 60),)
+    got = result.gets(mac="02:00:5e:00:00:01")
+    assert (got["held"], got["dns-servers"]) == (["2001:db8:0:10::23"], "2001:db8:0:10::1")
+    assert len(result.noted('prefix-pools = [{ prefix = "::/60", length = 62 }]')) == delegates

@@ -2,12 +2,14 @@
 
 ``ddhcp-import`` does this before the daemon's first start, so that clients keep their addresses. ddhcp's nodes divide
 the addresses into *blocks*, and a node grants leases only in a block that it has *claimed*. So each block with an
-active lease is stored as claimed by this node. An expired lease is stored only if its block is claimed anyway.
+active lease is stored as claimed by this node. So are the blocks of *absent* clients, whose lease has ended, up
+to the number of addresses that a node keeps for such clients.
 """
 
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,9 +19,11 @@ from ..core.effects import SaveBlock, SaveLease, StoreEffect
 from ..core.events import Start
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredBlock, StoredLease
-from ..dhcp import Message, binding_identity
+from ..core.state.address_plan import AddressPlan
+from ..core.state.subnet_leases import MAX_VACATED
+from ..dhcp import Message, binding_identity, keys
 from ..dhcp import constants as c
-from ..primitives.identifiers import Address, BlockIndex
+from ..primitives.identifiers import Address, BlockIndex, ScopeNumber
 from ..store.database import SqliteStore
 from ..system.clock import boot_time, wall_minus_boot
 from .ipv6.leases import record, stored_slot
@@ -27,6 +31,7 @@ from .model import Lease, Lease6
 from .rules import INFINITE_S
 
 CLAIM_MARGIN_S = 5.0  # the claim on a block outlasts its leases by this time
+ABSENT_CLAIM_S = 600.0  # for a block without an active lease; a daemon that starts later claims the block anew
 _CHADDR_BYTES = 16
 
 
@@ -36,13 +41,14 @@ class LeaseCounts:
 
     ``running``: active leases. ``remembered``: expired or declined ones. ``kept``: skipped because the store has a
     longer lease for another client. ``elsewhere``: skipped because they are outside all subnets or, in IPv6, outside
-    all ranges, pools and reservations.
+    all ranges, pools and reservations. ``forgotten``: absent clients beyond those whose addresses a node keeps.
     """
 
     running: int = 0
     remembered: int = 0
     kept: int = 0
     elsewhere: int = 0
+    forgotten: int = 0
 
 
 def import_leases(
@@ -65,7 +71,7 @@ def import_leases(
         stored = {lease.address: lease for lease in store.load().leases if lease.expires_at > now}
         effects: list[StoreEffect] = []
         for rows, family_counts in zip(families, counts, strict=True):
-            effects += _writes(list(_admitted(rows, stored, family_counts)), config, family_counts)
+            effects += _writes(list(_admitted(rows, stored, family_counts)), config, family_counts, now)
         store.commit(effects)
     finally:
         store.close()
@@ -97,13 +103,44 @@ def _admitted(
             yield row
 
 
-def _writes(rows: list[StoredLease], config: NodeConfig, counts: LeaseCounts) -> list[StoreEffect]:
+def _writes(rows: list[StoredLease], config: NodeConfig, counts: LeaseCounts, now: float) -> list[StoreEffect]:
     """Return the store's writes for the claims, and for the leases in claimed blocks. Count those leases."""
-    expiries = _claim_expiries(rows, config)
+    kept_blocks, counts.forgotten = _blocks_of_absent_clients(rows, config)
+    expiries = _claim_expiries(rows, config) | dict.fromkeys(kept_blocks, now + ABSENT_CLAIM_S)
     rows = [row for row in rows if config.pool.index_of(row.address) in expiries]
     counts.running = sum(row.state == "leased" for row in rows)
     counts.remembered = len(rows) - counts.running
     return [*(SaveBlock(StoredBlock(index, until)) for index, until in expiries.items()), *map(SaveLease, rows)]
+
+
+def _blocks_of_absent_clients(rows: list[StoredLease], config: NodeConfig) -> tuple[set[BlockIndex], int]:
+    """Choose the blocks to claim for absent clients alone, the latest to leave first. Also count those left out."""
+    pool = config.pool.including(config.policy.slot_spans())
+    plan = AddressPlan(pool, config.policy)
+    running = Counter(pool.index_of(row.address) for row in rows if row.state == "leased")
+    # An old server may list free addresses without a client, and several former addresses of one client.
+    of_clients = [row for row in rows if row.state != "declined" and _has_client(row)]
+    seen: set[tuple[ScopeNumber | None, bytes]] = set()
+    claimed: set[BlockIndex] = set()
+    free: Counter[ScopeNumber | None] = Counter()  # the addresses without an active lease in the claimed blocks
+    left_out = 0
+    for row in sorted(of_clients, key=lambda row: -row.expires_at):
+        scope = plan.scope_at(row.address)
+        index = pool.index_of(row.address)
+        is_latest = (scope, row.identity) not in seen
+        seen.add((scope, row.identity))
+        if index in claimed or not is_latest or not plan.is_dynamic(row.address):
+            continue
+        if index in running or free[scope] < MAX_VACATED:
+            claimed.add(index)
+            free[scope] += pool.block_size - running[index]
+        else:
+            left_out += 1
+    return claimed - running.keys(), left_out
+
+
+def _has_client(row: StoredLease) -> bool:
+    return row.address >= FIRST_SLOT or row.chaddr != keys.NO_CHADDR or bool(keys.client_id(row.identity))
 
 
 def _state(lease: Lease | Lease6, now: float, wall_offset: float) -> tuple[str, float]:

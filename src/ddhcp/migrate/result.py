@@ -40,6 +40,7 @@ class Result:
         model = self.model
         policy = self.config.policy
         leases, leases6 = map(asdict, self.counts) if self.counts is not None else (None, None)
+        forgotten = sum(each.pop("forgotten") for each in (leases, leases6) if each)
         return {
             "servers": list(dict.fromkeys(model.servers)),
             "configuration": str(self.output) if self.is_converted else None,
@@ -49,6 +50,7 @@ class Result:
             "store": str(self.store) if self.store else None,
             "leases": leases,
             "leases6": leases6,
+            "forgotten_clients": forgotten,
             "notes": [
                 {"place": str(note.location), "text": note.text, "severity": note.severity.name.lower()}
                 for note in by_severity(model.notes)
@@ -124,5 +126,7 @@ class Result:
         yield f"{self.store}: {counted(counts.running, f'active {what}')}{past}"
         if counts.kept:
             yield f"  {counted(counts.kept, 'lease')} skipped: the store has a longer lease for another client"
+        if counts.forgotten:
+            yield f"  {counted(counts.forgotten, 'ended lease')} skipped: ddhcp keeps only the latest of each subnet"
         if counts.elsewhere:
             yield f"  {counted(counts.elsewhere, 'lease')} skipped: {elsewhere}"

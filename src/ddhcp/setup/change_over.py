@@ -215,7 +215,8 @@ class ChangeOver:
             )
 
     def _import_leases(self, configuration: Path) -> None:
-        self.result["active_leases"], self.result["skipped_leases"] = self._files.import_leases(configuration)
+        active, skipped, forgotten = self._files.import_leases(configuration)
+        self.result.update(active_leases=active, skipped_leases=skipped, forgotten_clients=forgotten)
 
     def switch(self) -> None:
         """Check the finished files, have the old server stop, and import its last leases."""
@@ -229,6 +230,8 @@ class ChangeOver:
             dialogue.warn("found no active leases, so devices may change their addresses. Name the lease file too.")
         if skipped := self.result["skipped_leases"]:
             dialogue.warn(f"leaving out {counted(skipped, 'lease')} outside the configured subnets.")
+        if forgotten := self.result["forgotten_clients"]:
+            dialogue.warn(f"leaving out {counted(forgotten, 'ended lease')}; ddhcp keeps the latest of each subnet.")
         if left_out := self._files.left_out:
             dialogue.warn(
                 f"ddhcp leases nothing in {listed(left_out)}, so this command stops no service. If clients there need "

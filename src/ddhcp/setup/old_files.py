@@ -97,14 +97,15 @@ class OldFiles:
         write_file(self._instance.config, text)
         return text
 
-    def import_leases(self, configuration: Path) -> tuple[int, int]:
-        """Fill the instance's store anew. Returns how many leases run, and how many are outside all subnets."""
+    def import_leases(self, configuration: Path) -> tuple[int, int, int]:
+        """Fill the instance's store anew. Counts the running leases, those outside all subnets, and those too old."""
         self.discard_leases()
         if not self.paths:
-            return 0, 0
+            return 0, 0, 0
         result = self._import("--keep-config", f"--output={configuration}")
         counts = [each for each in (result["leases"], result["leases6"]) if each]
-        return sum(each["running"] for each in counts), sum(each["elsewhere"] for each in counts)
+        running = sum(each["running"] for each in counts)
+        return running, sum(each["elsewhere"] for each in counts), result["forgotten_clients"]
 
     def discard_leases(self) -> None:
         """Remove the instance's store."""

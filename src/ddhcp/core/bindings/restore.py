@@ -54,10 +54,13 @@ class Restorer(Component):
             for stored in event.replica_sets
             if any(member.node == SELF and member.state != DOWN for member in stored.members)
         }
+        is_alone = not event.peers and not self._context.config.is_mesh_node
         self._leases.begin_restoring()
         for index in {**claims, **sets, **rows}:
             if pool.has_block(index) and self._table.state(index) is BlockState.FREE:
-                self._restore_block(index, claims.get(index), sets.get(index), rows.get(index, []), now)
+                self._restore_block(
+                    index, claims.get(index), sets.get(index), rows.get(index, []), now, is_alone=is_alone
+                )
         self._leases.end_restoring()
         for replicas in self._replica_sets.all():
             if replicas.index not in sets and event.peers and not self._leases.is_unused(replicas.index):
@@ -74,8 +77,13 @@ class Restorer(Component):
         stored: StoredReplicaSet | None,
         rows: list[StoredLease],
         now: float,
+        *,
+        is_alone: bool,
     ) -> None:
-        """Load one block, or delete its rows if it is not shared, not claimed, and has had no recent lease."""
+        """Load one block, or delete its rows if it is not shared, not claimed, and has had no recent lease.
+
+        ``is_alone``: this is a LAN's only server, which keeps absent clients' addresses however long it was off.
+        """
         leased = [row for row in rows if row.state == LEASED.value]
         if claim is not None:
             # The announced claim outlasted these leases, even if the stored claim ends earlier. That is not certain for
@@ -86,7 +94,8 @@ class Restorer(Component):
         has_recent_lease = any(row.latest_end(now) + self._context.claim_lifetime_s > now for row in leased)
         is_claimed = claim is not None and claim.promised_until > now
         is_needed = is_shared or is_claimed or (has_recent_lease and (claim is not None or stored is not None))
-        if not is_needed:
+        awaits_clients = is_alone and claim is not None and any(row.state != FREE_ROW for row in rows)
+        if not (is_needed or awaits_clients):
             self._context.effects += (ForgetBlock(index), ForgetReplicaSet(index))
             self._context.effects += [ForgetLease(row.address) for row in rows]
             return

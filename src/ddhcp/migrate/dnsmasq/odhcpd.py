@@ -119,11 +119,19 @@ class Odhcpd:
             addresses = self._addresses(interface, device)
             resolver = addresses[-1].ip  # a unique local address, if there is one, since that never changes
             return [self._subnet(section, address, resolver) for address in addresses]
-        if interface.get("ip6assign") != str(LINK_BITS):
-            raise ValueError("ddhcp follows a provider's prefix only with ip6assign 64, and delegates no part of it")
+        assigned = interface.get("ip6assign")
+        if not assigned.isdecimal() or not 0 < int(assigned) <= LINK_BITS:
+            raise ValueError(f"ip6assign {assigned} gives the interface no /{LINK_BITS}")
         network = stand_in(len(self.dnsmasq.model.dhcp6.subnets))
         subnet = self._subnet(section, IPv6Interface(network), IPv6Address(0))
         subnet.follows = [network]
+        if length := _delegated_length(section, int(assigned)):
+            cause = (
+                f"ddhcp serves the first /{LINK_BITS}, so routers on {device} no longer get a delegated prefix. If you "
+                f'have any, add to the subnet: prefix-pools = [{{ prefix = "::/{assigned}", length = {length} }}]'
+            )
+            location = interface.locations["ip6assign"]
+            self.dnsmasq.model.note(location, f"option ip6assign {assigned}", cause, Severity.SERVICE)
         return [subnet]
 
     def _addresses(self, section: Section, device: str) -> list[IPv6Interface]:
@@ -180,9 +188,7 @@ class Odhcpd:
         if section.is_on("dynamicdhcp", "1") and section.is_on("dhcpv6_na", "1"):
             bits = min(max(int(section.get("dhcpv6_hostidlength", "0")), _HOST_ID_BITS), LINK_BITS)
             subnet.pools.append(Pool6(section.location, link[_FIRST_HOST_ID], link[(1 << bits) - 1]))
-        if section.is_on("dynamicdhcp", "1") and section.is_on("dhcpv6_pd", "1") and own.network.prefixlen < LINK_BITS:
-            length = int(section.get("dhcpv6_pd_min_len", str(_DELEGATED_BITS)))
-            length = min(max(length, own.network.prefixlen + 1), LINK_BITS)
+        if length := _delegated_length(section, own.network.prefixlen):
             first = IPv6Network((own.ip, length), strict=False)[-1] + 1  # the link has the first part
             subnet.pools.append(Pool6(section.location, first, own.network[-1], length))
         times = {
@@ -234,6 +240,14 @@ class Odhcpd:
         elif number := int(host_id.partition(":")[0] or "0", 16) % (1 << LINK_BITS):
             host.addresses = reserved_addresses([IPv6Address(number)], self.dnsmasq.model.dhcp6.subnets)
         return [host] if host.macs or host.duids else []
+
+
+def _delegated_length(section: Section, assigned: int) -> int | None:
+    """Return the length of the prefixes that odhcpd delegates from one of length ``assigned``; None if it does not."""
+    if assigned >= LINK_BITS or not (section.is_on("dynamicdhcp", "1") and section.is_on("dhcpv6_pd", "1")):
+        return None
+    length = int(section.get("dhcpv6_pd_min_len", str(_DELEGATED_BITS)))
+    return min(max(length, assigned + 1), LINK_BITS)
 
 
 def _seconds(text: str) -> int:
