@@ -175,3 +175,14 @@ def test_the_default_answer_begins_no_second_mesh_on_a_link(monkeypatch):
         wiring_check.confirm_other_mesh("bat0", dialogue)
     (warning,) = dialogue.warnings
     assert "fe80::1" in warning
+
+
+def test_a_joiner_names_the_gateways_resolver_at_the_address_where_it_listens():
+    instance = Mock()
+    subnets = [{"network": f"10.0.{number}.0/24", "interfaces": ["eth0"]} for number in (0, 1)]
+    instance.daemon.ask.side_effect = [{"toml": ROUTER + OWN_DNS + SUBNET + RELAYED}, {"subnets": subnets}, {}, {}]
+    server = routing_server("10.0.0.1")
+    server["gateways"][0]["roles"].append("dns_servers")
+    server["gateways"].append({"network": "10.0.1.0/24", "address": "10.0.1.1", "roles": ["routers"]})
+    gateways.follow_gateways(instance, [], [server], QUIET)
+    assert instance.daemon.ask.call_args_list[2].kwargs == {"network": "10.0.1.0/24", "dns_servers": ["10.0.0.1"]}

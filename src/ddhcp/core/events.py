@@ -96,12 +96,16 @@ class Surroundings:
 
     ``forwards``: IP forwarding is on. ``gateway``: the default gateway if it is on this interface, else 0.
     ``answers_at``: local addresses with a DNS server. ``name_servers``: the host's own resolvers.
+    ``has_uplink``: the default route leaves by another interface. ``has_answered_at``: where the host's DNS server is
+    known to have listened: on this interface, or else on another client interface.
     """
 
     forwards: bool = False
     gateway: int = 0
     answers_at: tuple[int, ...] = ()
     name_servers: tuple[int, ...] = ()
+    has_uplink: bool = False
+    has_answered_at: tuple[int, ...] = ()
 
 
 @dataclass(slots=True, frozen=True)

@@ -1,8 +1,10 @@
 """Keep the default router and DNS servers of a server from ``ddhcp init`` or ``join``, once it has found them.
 
 The set-up of version 0.9 stored neither value on a gateway and its partners, and a later subnet may lack a router. The
-defaults then come from the host, whose resolver and forwarding may start late after a power cut. So the first router
-and the first DNS servers that are found in the clients' own network stay, until the configuration names others.
+defaults then come from the host, whose resolver and forwarding may start late after a power cut. So a router or DNS
+server that was found in the clients' own network stays while the host shows none there.
+
+"this-server" as DNS server needs the same memory: a resolver may listen in only some of the clients' networks.
 """
 
 from __future__ import annotations
@@ -10,8 +12,8 @@ from __future__ import annotations
 import contextlib
 import json
 from collections import OrderedDict
-from collections.abc import Callable, Mapping
-from dataclasses import astuple, replace
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 
@@ -19,9 +21,13 @@ from ..core.clients.subnets.network_options import addresses_in
 from ..core.events import Surroundings
 from ..core.state.limits import remember
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER, THIS_SERVER
+from ..settings.options import names_this_server
 from ..settings.schema import MAX_CLIENT_INTERFACES
 from ..system.durable_files import replacing
-from .links.interfaces import Interface
+from .links.host_network import SURVEY
+from .links.interfaces import Interface, interface_with_address
+
+_WITH_UPLINK = "uplink"  # stored in place of true for ``forwards``, so that version 0.10 can still read the file
 
 
 class KeptDefaults:
@@ -45,34 +51,70 @@ class KeptDefaults:
         before = self._kept.get(str(own), Surroundings())
         kept = Surroundings()
         if not self._configures_router(own):
-            first = before if before.forwards or before.gateway else host
-            kept = replace(kept, forwards=first.forwards, gateway=first.gateway)
-            host = replace(host, forwards=first.forwards, gateway=first.gateway)
-        first = before if _has_near_resolver(before, own) else host
-        if OPT_DNS not in self._options() and _has_near_resolver(first, own):
-            kept = replace(kept, answers_at=first.answers_at, name_servers=first.name_servers)
-            host = replace(host, answers_at=first.answers_at, name_servers=first.name_servers)
+            kept = _lasting_router(before, host)
+            host = replace(host, forwards=kept.forwards, gateway=host.gateway or kept.gateway)
+        options = self._options()
+        if names_this_server(OPT_DNS, options):
+            addresses = [address for address, _ in (interface.ipv4, *interface.more_ipv4)]
+            answered = {*before.answers_at, *host.answers_at}
+            kept = replace(kept, answers_at=tuple(each for each in addresses if each in answered))
+        elif OPT_DNS not in options:
+            first = before if _has_near_resolver(before, own) else host
+            if _has_near_resolver(first, own):
+                name_servers = host.name_servers if _is_any_near(host.name_servers, own) else first.name_servers
+                kept = replace(kept, answers_at=first.answers_at, name_servers=name_servers)
+                host = replace(host, answers_at=first.answers_at, name_servers=name_servers)
         if kept != before:
             remember(self._kept, str(own), kept, MAX_CLIENT_INTERFACES)
             self._is_saved = False
         if not self._is_saved:
             self._save()
+        if names_this_server(OPT_DNS, options):
+            return replace(host, has_answered_at=kept.answers_at or self._resolver_on_another_link())
         return host
+
+    def _resolver_on_another_link(self) -> tuple[int, ...]:
+        """Return the lowest address at which the resolver has listened, of those that this host still has."""
+        for address in sorted(each for kept in self._kept.values() for each in kept.answers_at):
+            if SURVEY.read(interface_with_address, IPv4Address(address).packed) is not None:
+                return (address,)
+        return ()
 
     def _configures_router(self, own: IPv4Interface) -> bool:
         routers = addresses_in(self._options().get(OPT_ROUTER, b""))
-        return THIS_SERVER in routers or any(IPv4Address(router) in own.network for router in routers)
+        return THIS_SERVER in routers or _is_any_near(routers, own)
 
     def _save(self) -> None:
         with contextlib.suppress(OSError):  # the next call tries again
             with replacing(self._file, is_durable=False) as file:  # the event loop must not wait for a sync
-                file.write(json.dumps({own: astuple(kept) for own, kept in self._kept.items()}).encode())
+                file.write(json.dumps({own: _stored(kept) for own, kept in self._kept.items()}).encode())
             self._is_saved = True
+
+
+def _lasting_router(before: Surroundings, host: Surroundings) -> Surroundings:
+    """Return what to keep about the clients' router, for the times when the host has no gateway among them.
+
+    Forwarding alone proves nothing: Docker switches it on, perhaps before the default route is there. A host that had
+    an uplink before it had such a gateway is a router, which may fall back on a neighbour for a while. In the
+    other order, the uplink is probably a VPN.
+    """
+    forwards = before.forwards or host.forwards
+    gateway = 0 if before.has_uplink else host.gateway or before.gateway
+    has_uplink = before.has_uplink or (forwards and host.has_uplink and not gateway)
+    return Surroundings(forwards, gateway, has_uplink=has_uplink)
+
+
+def _is_any_near(addresses: Iterable[int], own: IPv4Interface) -> bool:
+    return any(IPv4Address(each) in own.network for each in addresses)
 
 
 def _has_near_resolver(host: Surroundings, own: IPv4Interface) -> bool:
     """Return whether a DNS server is in the clients' network. Any other may only stand in for one that starts late."""
-    return any(IPv4Address(server) in own.network for server in (*host.answers_at, *host.name_servers))
+    return _is_any_near((*host.answers_at, *host.name_servers), own)
+
+
+def _stored(kept: Surroundings) -> tuple[object, ...]:
+    return _WITH_UPLINK if kept.has_uplink else kept.forwards, kept.gateway, kept.answers_at, kept.name_servers
 
 
 def _load(file: Path) -> OrderedDict[str, Surroundings]:
@@ -81,7 +123,11 @@ def _load(file: Path) -> OrderedDict[str, Surroundings]:
     with contextlib.suppress(OSError, ValueError, TypeError, AttributeError, RecursionError):
         for own, (forwards, gateway, answers_at, name_servers) in json.loads(file.read_bytes()).items():
             kept[own] = Surroundings(
-                bool(forwards), _address(gateway), tuple(map(_address, answers_at)), tuple(map(_address, name_servers))
+                bool(forwards),
+                _address(gateway),
+                tuple(map(_address, answers_at)),
+                tuple(map(_address, name_servers)),
+                has_uplink=forwards == _WITH_UPLINK,
             )
     return kept
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping, Sequence
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
 from typing import TYPE_CHECKING
 
 from ..control_protocol import commands
@@ -150,11 +150,24 @@ def _to_follow(
         if configured is not None and THIS_SERVER_WORD not in configured:
             continue
         addresses = {each["address"] for each in gateways if each["network"] == str(network)}
+        if configured and not addresses and role == DNS_SERVERS:
+            addresses = _resolvers_elsewhere(servers, network)
         if configured and not addresses:  # a server names itself even while it forwards nothing
             addresses = {str(each) for each in all_addresses if each in network}
         if addresses:
             followed[network] = sorted(addresses)
     return followed
+
+
+def _resolvers_elsewhere(servers: Sequence[replies.ServerSetup], network: IPv4Network) -> set[str]:
+    """For the gateways of a network in which their resolvers do not listen, return the addresses that they give."""
+    found = set()
+    for server in servers:
+        gateways = server.get("gateways", ())
+        resolvers = [each["address"] for each in gateways if DNS_SERVERS in each["roles"]]
+        if resolvers and any(each["network"] == str(network) for each in gateways):
+            found.add(min(resolvers, key=IPv4Address))
+    return found
 
 
 def _store(

@@ -79,11 +79,13 @@ def detect_network_defaults(interface: Interface) -> Surroundings:
     forwards = is_forwarding(interface.name)
     gateway = default_gateway(interface.index)
     is_router = forwards and not gateway  # with a gateway on their own link, clients need not go through this host
+    default = SURVEY.read(route_to, _ANYWHERE)
     return Surroundings(
         forwards=forwards,
         gateway=gateway,
         answers_at=tuple(address for address in addresses if is_name_server(address)),
         name_servers=tuple(server for server in name_servers() if _is_usable(server, interface, is_router=is_router)),
+        has_uplink=default is not None and default.index != interface.index,
     )
 
 

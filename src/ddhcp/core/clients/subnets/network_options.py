@@ -43,7 +43,8 @@ def network_options(
     own = [] if link is None else [own_address(link, network)]
     for code in (c.OPT_ROUTER, c.OPT_DNS):
         if c.THIS_SERVER in (named := addresses_in(configured.get(code, b""))):
-            configured[code] = b"".join(_bytes(own if each == c.THIS_SERVER else [each]) for each in named)
+            meant = [_own_resolver(link, network)] if link is not None and code == c.OPT_DNS else own
+            configured[code] = b"".join(_bytes(meant if each == c.THIS_SERVER else [each]) for each in named)
     options = {
         c.OPT_SUBNET_MASK: GivenOption(_mask(network), FROM_NETWORK),
         c.OPT_BROADCAST: GivenOption(_bytes([network.last]), FROM_NETWORK),
@@ -108,6 +109,15 @@ def _mask(network: Network) -> bytes:
 def own_address(link: ClientLink, network: Network) -> Address:
     """Return this node's address in ``network``, else the link's primary address."""
     return next((address for address, _ in link.addresses if address in network), link.address)
+
+
+def _own_resolver(link: ClientLink, network: Network) -> Address:
+    """Return this node's address in ``network``, unless its DNS server listens only in other client networks."""
+    own = own_address(link, network)
+    if link.surroundings is None:
+        return own
+    known = link.surroundings.has_answered_at
+    return Address(known[0]) if known and own not in known else own
 
 
 def _routers(
