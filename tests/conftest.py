@@ -6,7 +6,6 @@ import contextlib
 import gc
 import importlib
 import os
-import re
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -19,7 +18,14 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from support.testbed.mesh import Mesh
 
-pytest_plugins = ["support.prerequisites", "support.repetitions", "support.seeds", "support.write_guard"]
+pytest_plugins = [
+    "support.levels",
+    "support.prerequisites",
+    "support.repetitions",
+    "support.seeds",
+    "support.times",
+    "support.write_guard",
+]
 
 BUILD = Path(__file__).resolve().parents[1] / "build"
 PROGRAMS = BUILD / "programs" / "bin"  # filled by tools/unpack
@@ -34,15 +40,6 @@ with (
     contextlib.suppress(ModuleNotFoundError),
 ):
     importlib.import_module("scapy.main")
-# Every worker imports all the tests that it collects, which takes longer than most tests in namespaces.
-WITHOUT_NAMESPACES = {
-    Path(__file__).parent / name
-    for name in (
-        "core", "ctl", "dhcp", "dhcp6", "fuzz", "plan", "scenarios", "sim", "swarm",
-        "daemon/http/test_http_schema.py", "test_log_events.py",
-    )
-}  # fmt: skip
-SLOW_MODULE = re.compile(r"^pytestmark = .*pytest\.mark\.slow", re.MULTILINE)
 
 gc.set_threshold(20_000, 10, 10)  # with the default, collections take almost a tenth of the time
 hypothesis.settings.register_profile(  # timing is not under test, and support.seeds decides the examples
@@ -59,23 +56,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--rewrite-scenarios", action="store_true", help="regenerate the expected output in tests/scenarios"
     )
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    is_quick = config.option.markexpr.startswith("not slow")
-    if is_quick and collection_path.suffix == ".py" and SLOW_MODULE.search(collection_path.read_text("utf-8")):
-        return True
-    is_only_netns = config.option.markexpr in ("slow and netns", "not slow and netns")
-    return True if is_only_netns and collection_path in WITHOUT_NAMESPACES else None
-
-
-def pytest_itemcollected(item: pytest.Item) -> None:
-    if item.get_closest_marker("first_case_quick") and any(item.callspec.indices.values()):
-        item.add_marker("slow")
-    if "isolated" in getattr(item, "fixturenames", ()):
-        item.add_marker("netns")
-    if item.get_closest_marker("netns") and not WITHOUT_NAMESPACES.isdisjoint((item.path, *item.path.parents)):
-        raise pytest.UsageError(f"{item.nodeid} would never run; remove its path from WITHOUT_NAMESPACES")
 
 
 def pytest_collection_finish() -> None:

@@ -72,7 +72,7 @@ def test_the_source_cites_no_rule_numbers() -> None:
 def test_each_promise_has_quick_tests() -> None:
     rows = re.findall(r"^\| (?!promise|---).+", RULES.partition("## Promises of durability")[2], re.MULTILINE)
     named = [re.findall(r"`(test_\w+)`", row) for row in rows]
-    quick = {name for name, source in sources().items() if "pytest.mark.slow" not in source}
+    quick = {name for name, source in sources().items() if not re.search(r"mark\.(slow|repetition)", source)}
     assert len(rows) > 40
     assert all(named)
     assert set().union(*named) - quick == set()

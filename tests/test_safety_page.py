@@ -78,8 +78,8 @@ def test_a_row_names_its_code_its_models_and_a_quick_test(row: Row) -> None:
     assert all((ROOT / "model" / model).exists() for model in row.models)
     before = core_tests()[file_of(row.test)].partition(f"def {row.test}(")[0]
     decorators = before.rpartition("\n\n\n")[2]
-    assert "@pytest.mark.slow" not in decorators
-    assert not re.search(r"^pytestmark = .*mark\.slow", before, re.MULTILINE)
+    assert not re.search(r"@pytest\.mark\.(slow|repetition)", decorators)
+    assert not re.search(r"^pytestmark = .*mark\.(slow|repetition)", before, re.MULTILINE)
 
 
 @pytest.mark.slow

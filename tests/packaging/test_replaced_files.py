@@ -51,6 +51,7 @@ def failing_commands(directory: Path) -> list[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.netns
 @pytest.mark.usefixtures("links")
 def test_the_daemon_keeps_its_own_modules_during_an_upgrade(tmp_path: Path) -> None:
     installed = shutil.copytree(SOURCES, tmp_path / "site" / "ddhcp")
@@ -63,6 +64,7 @@ def test_the_daemon_keeps_its_own_modules_during_an_upgrade(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.netns
 @pytest.mark.usefixtures("links")
 def test_the_daemons_user_need_not_read_the_installation(tmp_path: Path) -> None:
     installed = shutil.copytree(SOURCES, tmp_path / "site" / "ddhcp")
@@ -84,6 +86,7 @@ def test_the_daemons_user_need_not_read_the_installation(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
+@pytest.mark.netns
 @pytest.mark.usefixtures("links")
 @pytest.mark.parametrize("version", ["0.8.0", pytest.param("0.9.0", marks=pytest.mark.repetition)])
 def test_a_release_with_replaced_files_is_not_called_classic_and_can_be_drained(

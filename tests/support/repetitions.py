@@ -1,8 +1,7 @@
-"""A pytest plugin that leaves out the tests marked ``repetition`` if DDHCP_REPETITIONS is 0, as in CI."""
+"""Marks further seeds as repetitions, and as a pytest plugin also the models that are unchanged since a release."""
 
 from __future__ import annotations
 
-import os
 import subprocess
 from collections.abc import Iterable
 from functools import cache
@@ -37,9 +36,3 @@ def _is_as_released(path: str) -> bool:
     except (OSError, subprocess.CalledProcessError):  # a new file, or no history
         return False
     return released == (releases.ROOT / path).read_bytes()
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if os.environ.get("DDHCP_REPETITIONS") == "0":
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("repetition")])
-        items[:] = [item for item in items if not item.get_closest_marker("repetition")]

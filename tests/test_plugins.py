@@ -1,0 +1,73 @@
+"""The plugins that choose the tests of a level, list their times, and find leaked threads."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+LEVELS = """
+import pytest
+def test_quick(): pass
+@pytest.mark.slow
+def test_slow(): pass
+@pytest.mark.repetition
+def test_repeated(): pass
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("case", [0, 1])
+def test_a(case): pass
+@pytest.mark.slow
+@pytest.mark.first_case_in_ci
+@pytest.mark.parametrize("case", [0, 1])
+def test_b(case): pass
+"""
+THREADS = """
+import threading, pytest, support.thread_guard
+support.thread_guard.PATIENCE_S = 0
+def start(): threading.Thread(target=threading.Event().wait, daemon=True).start()
+@pytest.fixture(scope="module")
+def server(): start()
+def test_shares_a_server(server): pass
+def test_leaks(): start()
+def test_follows(): pass
+def test_ends_the_server(): pass
+"""
+CHILD = """
+import subprocess, sys
+def test_idle(): pass
+def test_busy(): subprocess.run([sys.executable, "-c", "import time\\nwhile time.process_time() < 0.25: pass"])
+"""
+
+
+def run(directory: Path, sample: str, plugin: str, *arguments: str, **variables: str) -> str:
+    (directory / "test_sample.py").write_text(sample)
+    environment = os.environ | variables | {"PYTHONPATH": str(Path(__file__).parent)}
+    command = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-rA", "-p", plugin, *arguments]
+    return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False).stdout
+
+
+@pytest.mark.parametrize(
+    ("marks", "repetitions", "expected"),
+    [("not slow", "1", "quick a[0]"), ("slow", "0", "slow a[1] b[0]"), ("slow", "1", "slow repeated a[1] b[0] b[1]")],
+)
+def test_the_markers_decide_the_level(tmp_path: Path, marks: str, repetitions: str, expected: str) -> None:
+    output = run(tmp_path, LEVELS, "support.levels", "-m", marks, DDHCP_REPETITIONS=repetitions)
+    assert re.findall(r"PASSED \S+::test_(\S+)", output) == expected.split()
+
+
+def test_a_thread_fails_the_test_that_leaked_it_or_the_last_one_of_its_fixture(tmp_path: Path) -> None:
+    output = run(tmp_path, THREADS, "support.thread_guard")
+    assert re.findall(r"ERROR \S+::(\w+)", output) == ["test_leaks", "test_ends_the_server"]
+
+
+def test_the_time_of_a_test_in_a_worker_includes_its_children(tmp_path: Path) -> None:
+    output = run(tmp_path, CHILD, "support.times", "--times", "-p", "xdist", "-n", "1")
+    times = {name: float(cpu_s) for cpu_s, name in re.findall(r"(\S+) s CPU .*::(\w+)", output)}
+    assert list(times) == ["test_busy", "test_idle"]
+    assert times["test_busy"] > 0.2
