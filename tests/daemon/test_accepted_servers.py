@@ -52,6 +52,7 @@ def test_its_clients_get_no_nak_and_do_not_count_as_refused(lived_in):
     assert not refused(lived_in)
 
 
+@pytest.mark.slow
 def test_it_may_serve_the_devices_without_a_reservation(lived_in):
     replace_subnets(lived_in, "reservations-only = true")
     accept(lived_in, SERVER)

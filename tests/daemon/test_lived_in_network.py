@@ -29,6 +29,7 @@ def fill(lan: LivedInLan, first: int = 0) -> int:
     return len(list(takewhile(lan.residents.boot, map(newcomer, count(first)))))
 
 
+@pytest.mark.slow
 def test_each_device_gets_what_the_configuration_promises(lived_in: LivedInLan) -> None:
     residents = lived_in.residents
     residents.renew(DEVICES)

@@ -129,6 +129,7 @@ def test_what_is_accepted_takes_effect_and_survives_a_restart(steps):
             assert server.manager.effective.config.policy == running
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(FILES, FILES)
 def test_a_file_that_is_valid_alone_starts_whole_as_in_every_release(own, shared):

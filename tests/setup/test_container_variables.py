@@ -96,6 +96,7 @@ def test_only_a_changed_flag_is_applied_again(machine: Machine, log: Callable[[]
     assert "removing --tls changes nothing" in log()
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     "wrong",
     [{"RANGE": "x"}, {"RANGE": "10.9.0.1-10.9.0.9"}, {"FLAGS": "'"}, {"FLAGS": "--help"},

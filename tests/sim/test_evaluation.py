@@ -34,6 +34,7 @@ def test_newcomers_get_unused_addresses_at_once_on_both_sides_of_a_long_split() 
     assert figures["duplicates"] == figures["renumbered"] == figures["long waits"] == 0
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_a_returning_classic_node_leases_no_address_that_was_renewed_without_it(seed: int) -> None:
     assert SCENARIOS["classic-returns"](Run("mixed", 2, seed=seed, clients=6))["duplicates"] == 0
@@ -51,6 +52,7 @@ def test_the_judge_does_not_excuse_a_duplicate_after_all_timers_have_run_out() -
     assert figures[NO_SPLIT] == 0
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("has_key", [False, True])
 def test_the_judge_sees_which_blocks_a_node_takes_after_a_reboot_on_an_island(has_key: bool) -> None:
     mesh = Mesh(Run("ours", 2, clients=11, has_key=has_key), pool_prefix_len=28)

@@ -53,6 +53,7 @@ def test_every_invariant_holds_in_a_rolling_upgrade(release: str, family: str, l
     assert report.violations == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("behaviour", [ORDERLY, FORGETFUL], ids=["init-reboot", "discover"])
 def test_clients_roam_between_releases(release: str, behaviour: Behaviour) -> None:
     runner = ScenarioRunner(ROOMY.replaced(older=release), 1, frozenset())

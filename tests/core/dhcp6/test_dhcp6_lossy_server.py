@@ -52,6 +52,7 @@ def with_noticed_loss(sick=0, ways="in"):
     return lan
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("sick", [0, 1])
 @pytest.mark.parametrize("ways", ["in out", "in"])
 def test_new_clients_select_the_healthy_server(ways, sick):

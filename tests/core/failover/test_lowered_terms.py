@@ -43,6 +43,7 @@ def cut_power_of_both(lan, lost):
     lan.start(1 - lost)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("fail", [VirtualLan.kill, cut_power_of_both])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_lease_time_that_nobody_got_causes_no_wait(restarts, fail):
@@ -58,6 +59,7 @@ def test_a_lease_time_that_nobody_got_causes_no_wait(restarts, fail):
     assert len(lan.arrive(SIZE)) == SIZE
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("fail", [VirtualLan.stop, VirtualLan.kill, cut_power_of_both])
 @pytest.mark.parametrize("at", [0, 1])
 def test_long_leases_that_the_survivor_knows_withhold_only_their_own_addresses(at, fail):
@@ -72,6 +74,7 @@ def test_long_leases_that_the_survivor_knows_withhold_only_their_own_addresses(a
     assert served_after_retiring(lan, 1) == SIZE - 3
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("at", [0, 1, None])
 @pytest.mark.parametrize("loses_store", [False, True])
 def test_a_device_that_missed_the_ack_of_its_shorter_lease_keeps_the_long_one(at, loses_store):
@@ -107,6 +110,7 @@ def test_a_lease_is_listed_at_its_former_length_until_the_second_shorter_renewal
     assert not lan.arrive(1)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("raised_s", "elsewhere_s"), [(SHORT_S, SHORT_S), (WEEK_S, SHORT_S), (SHORT_S, WEEK_S)])
 def test_the_status_names_when_a_dead_partners_unclaimed_blocks_open(raised_s, elsewhere_s):
     other = Subnet(Network(0x0A090000, 24), profile=Profile(lease_time_s=elsewhere_s))
@@ -144,6 +148,7 @@ def test_a_crash_does_not_count_as_a_renewal_for_a_lease_time_that_was_lowered()
     assert len(lan.arrive(SIZE)) == SIZE
 
 
+@pytest.mark.slow
 def test_a_long_lease_whose_copies_are_all_lost_is_waited_for():
     lan = pair(4000, servers=3, replicas=1)
     lan.arrive(20)
@@ -177,6 +182,7 @@ def lose_survivor_after_a_join(lan):
     lan.declare_down(0, at=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("servers", "fail"), [(3, lose_two_of_three), (3, lose_two_disks_of_three), (2, lose_survivor_after_a_join)]
 )
@@ -251,6 +257,7 @@ def test_a_store_of_version_07_forgets_an_undone_lease_time():
     assert len(lan.arrive(SIZE)) == SIZE
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("edited_s", [WEEK_S, 60])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_an_edit_does_not_move_the_takeover_of_a_dead_partner(edited_s, restarts):
@@ -341,6 +348,7 @@ def test_a_mesh_reuses_a_dead_nodes_addresses_after_an_undone_lease_time():
     assert reused_after_losing(mesh, 0) == MESH_DEVICES
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("lost", [(0,), (0, 1)])
 @pytest.mark.parametrize("edit", [reload, restart])
 def test_a_mesh_forgets_long_leases_whose_devices_have_renewed_the_short_ones(edit, lost):

@@ -33,6 +33,7 @@ def settled(nodes: int, devices: list[int], config=MESH, seed: int = 0) -> Virtu
 # --- the safest address first -----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("split_s", [TAKEN_OVER_S, RELEASED_S])
 def test_newcomers_get_no_address_of_an_island(split_s: int) -> None:
     mesh = settled(4, [0] * 12 + [1, 2, 3], replace(QUICK, pool=Pool(0x0A000000, 24, 4)))
@@ -47,6 +48,7 @@ def test_newcomers_get_no_address_of_an_island(split_s: int) -> None:
     assert mesh.held() == held
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("first_to_notice", [1, 2])
 def test_an_island_is_avoided_by_a_node_that_has_only_been_told_that_it_is_down(first_to_notice: int) -> None:
     mesh = settled(3, [1, 2] + [0] * 12, replace(QUICK, lease_time_s=20, peer_down_after_s=20, block_timeout_s=300))
@@ -58,6 +60,7 @@ def test_an_island_is_avoided_by_a_node_that_has_only_been_told_that_it_is_down(
     assert len(set(mesh.held().values())) == 35
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_disk", [True, False])
 def test_a_reboot_does_not_forget_which_addresses_an_island_has(has_disk: bool) -> None:
     mesh = settled(3, [0] * 12, replace(QUICK, needless_timeout_s=3600))
@@ -71,6 +74,7 @@ def test_a_reboot_does_not_forget_which_addresses_an_island_has(has_disk: bool) 
     assert len(set(mesh.held().values())) == 32
 
 
+@pytest.mark.slow
 def test_a_diskless_node_is_told_which_free_blocks_an_island_has() -> None:
     mesh = settled(3, [0] * 16, replace(QUICK, pool=Pool(0x0A000000, 26, 4)))
     mesh.split(0)
@@ -94,6 +98,7 @@ def test_the_address_of_a_device_that_has_roamed_to_an_island_is_not_reused(befo
     assert len(set(mesh.held().values())) == 9
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("walks_after_s", [0, TAKEN_OVER_S])
 @pytest.mark.parametrize("needless_timeout_s", [20, 3600])
 def test_an_island_does_not_reuse_the_address_of_a_device_that_has_left_it(
@@ -112,6 +117,7 @@ def test_an_island_does_not_reuse_the_address_of_a_device_that_has_left_it(
     assert len(set(mesh.held().values())) == 16
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("walkers", [0, 1])
 def test_a_diskless_node_that_starts_on_an_island_keeps_off_the_addresses_of_the_mainland(walkers: int) -> None:
     config = replace(QUICK, pool=Pool(0x0A000000, 24, 4), block_timeout_s=20, lone_start_s=20)
@@ -127,6 +133,7 @@ def test_a_diskless_node_that_starts_on_an_island_keeps_off_the_addresses_of_the
     assert len(set(mesh.held().values())) == 104
 
 
+@pytest.mark.slow
 def test_all_nodes_count_the_leases_that_were_granted_during_a_split() -> None:
     mesh = settled(5, list(range(5)), QUICK)
     mesh.split(0, 1)
@@ -138,6 +145,7 @@ def test_all_nodes_count_the_leases_that_were_granted_during_a_split() -> None:
     assert [Host(mesh, node).status()["addresses"]["used"] for node in range(5)] == [10] * 5
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("silent_s", [TAKEN_OVER_S, RELEASED_S])
 def test_a_tight_pool_is_used_up_and_the_longest_silent_node_goes_first(silent_s: int) -> None:
     mesh = settled(3, [1, 0] * 4, replace(QUICK, pool=Pool(0x0A000000, 27, 4)))
@@ -155,6 +163,7 @@ def test_a_tight_pool_is_used_up_and_the_longest_silent_node_goes_first(silent_s
 # --- traffic ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("nodes", "has_disk"), [(6, True), (6, False), (20, True)])
 def test_a_reboot_concerns_only_the_replicas(nodes: int, has_disk: bool) -> None:
     mesh = settled(nodes, [0, 0, 0, 0, 1, 2, 3, 4, 5], QUIET)
@@ -176,6 +185,7 @@ def test_a_reboot_registers_only_its_own_part_of_the_directory_again() -> None:
     assert {x.receiver for x in mesh.take_packets() if isinstance(x.message, LookupMessage)} == {0}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("seed", range(3))
 def test_a_starting_node_learns_all_claims_despite_loss(seed: int) -> None:
     mesh = settled(12, [], QUIET, seed)
@@ -251,6 +261,7 @@ def rivals(mesh: VirtualMesh) -> list[set[str]]:
     return [{rival.cause for rival in node.service.rivals(mesh.now)} for node in mesh.nodes]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "size", "learns"), [(2, 32, True), (2, 32, False), (2, 2, True), (1, 2, True)])
 def test_a_node_with_another_block_size_keeps_off_and_both_sides_report_it(nodes: int, size: int, learns: bool) -> None:
     mesh = settled(nodes, [number % nodes for number in range(36)], SMALL)
@@ -268,7 +279,7 @@ def test_a_node_with_another_block_size_keeps_off_and_both_sides_report_it(nodes
     assert not any(rivals(mesh))
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "has_disk"), [(32, True), (32, False), (8, True), (2, True)])
 def test_a_node_whose_block_size_is_changed_says_that_its_devices_lose_their_addresses(size, has_disk) -> None:
     mesh = settled(3, [number % 3 for number in range(36)], SMALL)

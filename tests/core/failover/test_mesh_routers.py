@@ -47,6 +47,7 @@ def test_a_node_that_hears_nobody_takes_even_a_very_long_step_for_a_pause():
     assert renew(mesh, 5) == set()
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("block_timeout_s", "off_s"), [(60, 5), (20, 300)], ids=["claims run on", "claims expire"])
 def test_the_spare_blocks_of_an_unplugged_node_open_after_the_lead_time(block_timeout_s, off_s):
     mesh = VirtualMesh(3, replace(HOURLY, block_timeout_s=block_timeout_s))
@@ -102,6 +103,7 @@ class MeshWithAwakeDevices(VirtualMesh):
             super()._perform(number, effect)
 
 
+@pytest.mark.slow
 def test_probes_protect_the_devices_in_blocks_that_an_unplugged_node_had_claimed_unheard():
     mesh = MeshWithAwakeDevices(3, replace(MESH, pool=Pool(0x0A000000, 26, 4)))
     mesh.split(1)
@@ -178,6 +180,7 @@ def test_possible_claims_end_with_the_split(busy):
     assert len(mesh.held()) == len(mesh.devices)
 
 
+@pytest.mark.slow
 def test_a_node_probes_an_address_before_lending_it():
     mesh = MeshWithAwakeDevices(2, replace(MESH, pool=Pool(0x0A000000, 26, 32)))
     mesh.arrive(0, 1)
@@ -191,6 +194,7 @@ def test_a_node_probes_an_address_before_lending_it():
     assert taken.isdisjoint(mesh.held().values())
 
 
+@pytest.mark.slow
 def test_a_long_renewal_in_a_split_counts_if_the_shorter_ack_is_lost():
     mesh = lived_in(lease_s=4000)
     mesh.run_for(1900)
@@ -204,6 +208,7 @@ def test_a_long_renewal_in_a_split_counts_if_the_shorter_ack_is_lost():
     assert fill(mesh) == SIZE - 8
 
 
+@pytest.mark.slow
 def test_a_block_that_a_silent_replica_may_use_goes_last_at_every_node_after_its_release():
     mesh = VirtualMesh(3, replace(MESH, pool=Pool(0x0A000000, 26, 4)))
     roamers = mesh.arrive(*[0] * 8)

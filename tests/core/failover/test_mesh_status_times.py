@@ -85,6 +85,7 @@ def test_the_reboot_of_a_replica_stores_no_silence():
     assert not mesh.disks[0].peers[mesh.addresses[1]].silent_s
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("silent_s", [1000, 3000])
 def test_the_status_names_when_the_share_of_a_node_that_is_down_opens(silent_s):
     mesh = lived_in(2, lease_s=2000)
@@ -108,6 +109,7 @@ def lose_with_a_spare_block(lease_s=SHORT_S):
     return mesh, POOL.first_address(spare) + 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verdict", [e.DeclarePeerDown, e.RetirePeer])
 @pytest.mark.parametrize("then", [reload, restart_cleanly])
 def test_the_status_names_when_a_spare_block_opens(then, verdict):
@@ -127,6 +129,7 @@ def test_the_status_names_when_a_spare_block_opens(then, verdict):
     assert len(mesh.held()) == SIZE
 
 
+@pytest.mark.slow
 def test_a_block_whose_claim_has_expired_shows_when_it_opens():
     mesh, address = lose_with_a_spare_block(HOUR_S)
     mesh.run_for(HOUR_S)
@@ -136,6 +139,7 @@ def test_a_block_whose_claim_has_expired_shows_when_it_opens():
     check_first_leased_at(mesh, address, opens_at)
 
 
+@pytest.mark.slow
 def test_an_expired_address_also_waits_with_the_free_ones_of_its_allocator():
     mesh = lived_in(2)
     reload(mesh, policy=LONGER_CLASS)
@@ -149,6 +153,7 @@ def test_an_expired_address_also_waits_with_the_free_ones_of_its_allocator():
     check_first_leased_at(mesh, address, ends["unreplicated"])
 
 
+@pytest.mark.slow
 def test_unanswered_clients_are_reported_with_the_wait_that_ends_first():
     mesh = lived_in(2, HOUR_S)
     mesh.arrive(0, gap_s=10)  # leaves free addresses in a replicated block

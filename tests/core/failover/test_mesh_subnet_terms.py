@@ -181,12 +181,14 @@ def served_without_an_edit(lose):
     return served(mesh, lose(mesh))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lose", [kill, retire])
 def test_each_pool_reuses_a_lost_nodes_addresses_after_its_own_lease_time(lose):
     unused = {"home": 22, "guests": 22, "relayed": 22, "addresses6": 25, "prefixes": 25}
     assert served_without_an_edit(lose) == {pool: [unused[pool], LOST_CLIENTS] for pool in LEASE_S}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edit", [reload, restart_cleanly])
 def test_an_undone_year_withholds_no_address(edit):
     mesh = Mesh()
@@ -195,6 +197,7 @@ def test_an_undone_year_withholds_no_address(edit):
     assert served(mesh, kill(mesh)) == served_without_an_edit(kill)
 
 
+@pytest.mark.slow
 def test_a_retired_node_leaves_no_wait_of_a_week_once_its_clients_have_renewed_twice():
     mesh = Mesh(WEEK_S)
     assert mesh.renew() == {WEEK_S}
@@ -203,6 +206,7 @@ def test_a_retired_node_leaves_no_wait_of_a_week_once_its_clients_have_renewed_t
     assert served(mesh, retire(mesh)) == served_without_an_edit(retire)
 
 
+@pytest.mark.slow
 def test_a_raise_after_a_death_moves_no_takeover():
     mesh = Mesh()
     down_at = kill(mesh)
@@ -220,6 +224,7 @@ def test_the_status_names_the_timer_of_each_subnet():
     assert named == pytest.approx(sorted(set(down_at.values())), abs=MARGIN_S)
 
 
+@pytest.mark.slow
 def test_a_forecast_names_the_timer_of_its_own_subnet():
     mesh = Mesh()
     down_at = kill(mesh)
@@ -229,6 +234,7 @@ def test_a_forecast_names_the_timer_of_its_own_subnet():
     assert mesh.now + forecast.timer_s == pytest.approx(down_at["guests"], abs=MARGIN_S)
 
 
+@pytest.mark.slow
 def test_unanswered_clients_are_reported_with_a_wait_of_their_own_subnet():
     mesh = Mesh()
     kill(mesh)

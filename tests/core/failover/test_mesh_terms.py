@@ -27,6 +27,7 @@ def outwait(mesh):
     mesh.run_for(TIMER_S + 1.4 * SHORT_S)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("nodes", "dead"), [(3, 1), (5, 2)])
 @pytest.mark.parametrize("edit", [reload, restart])
 @pytest.mark.parametrize("what", RAISES)
@@ -39,6 +40,7 @@ def test_a_raise_after_a_death_withholds_no_address(what, edit, nodes, dead):
     assert fill(mesh) == SIZE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verdict", [e.DeclarePeerDown, e.RetirePeer])
 @pytest.mark.parametrize("edit", [reload, restart_cleanly])
 def test_a_raise_brings_back_no_wait_that_has_ended(edit, verdict):
@@ -79,6 +81,7 @@ def test_a_renewal_that_lengthens_a_lease_needs_a_replica(what):
     assert renew(mesh) == {WEEK_S}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("nodes", [3, FEW_PEERS + 2])
 @pytest.mark.parametrize("what", RAISES)
 def test_a_raise_applies_at_once_while_the_replicas_answer(what, nodes):
@@ -115,6 +118,7 @@ def test_a_restart_does_not_forget_that_a_dead_node_had_the_raised_lease_time(ed
     assert timer_s(mesh) > WEEK_S
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edit", [reload, restart])
 @pytest.mark.parametrize("what", RAISES)
 def test_a_lowering_does_not_open_the_share_of_a_node_that_has_leased_there_unheard(what, edit):
@@ -140,6 +144,7 @@ def test_a_store_without_terms_remembers_a_missing_node_for_as_long_as_before():
     assert (rewritten.known_until, rewritten.terms) == (row.known_until, row.terms)
 
 
+@pytest.mark.slow
 def test_a_dead_node_of_version_07_may_have_used_a_raised_lease_time():
     mesh = lived_in()
     mesh.stopped.add(0)
@@ -151,6 +156,7 @@ def test_a_dead_node_of_version_07_may_have_used_a_raised_lease_time():
     assert fill(mesh) <= SIZE - 8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edit", [reload, restart])
 def test_devices_that_sleep_on_a_lowered_lease_time_withhold_only_their_own_addresses(edit):
     mesh = lived_in(lease_s=WEEK_S)
@@ -171,6 +177,7 @@ def lose_a_node_for_long(mesh):
     mesh.live(2 * TIMER_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prepare", [reload, add_a_subnet_to_one_node, lose_a_node_for_long])
 def test_an_undone_lease_time_withholds_no_address(prepare):
     mesh = lived_in()
@@ -182,6 +189,7 @@ def test_an_undone_lease_time_withholds_no_address(prepare):
     assert fill(mesh) == SIZE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edit", [reload, restart_cleanly])
 def test_a_lowering_does_not_end_the_consent_of_a_node_that_has_used_it_unheard(edit):
     mesh = VirtualMesh(2, replace(MESH, pool=Pool(0x0A000000, 26, 4), lease_time_s=WEEK_S))
@@ -203,6 +211,7 @@ def test_a_lowering_does_not_end_the_consent_of_a_node_that_has_used_it_unheard(
     assert used.isdisjoint(mesh.disks[1].blocks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edit", [reload, restart_cleanly])
 def test_a_renewal_just_before_a_lowering_counts_if_the_shorter_ack_is_lost(edit):
     mesh = lived_in(lease_s=4000)

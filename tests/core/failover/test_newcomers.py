@@ -98,7 +98,7 @@ def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survi
     assert lan.duplicates == []
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("has_timer", [False, True])
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor, has_timer):

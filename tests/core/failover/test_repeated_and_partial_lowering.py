@@ -29,7 +29,7 @@ def replace_all_servers(lan):
     lan.declare_down(2, at=3)
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("lose_the_leases", [replace_all_servers, replace_all_disks])
 def test_the_first_of_two_lowered_lease_times_still_counts_when_its_leases_are_lost(lose_the_leases):
     """The third server passes on the lease times of the pair, but neither all leases nor the claims."""
@@ -49,6 +49,7 @@ def test_the_first_of_two_lowered_lease_times_still_counts_when_its_leases_are_l
     assert len(lan.arrive(LAN_SIZE)) == LAN_SIZE
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_a_device_that_misses_the_ack_after_a_second_lowering_keeps_the_lease_of_the_first(nodes):
     mesh = lived_in(nodes, lease_s=LONG_S)
@@ -64,7 +65,7 @@ def test_a_device_that_misses_the_ack_after_a_second_lowering_keeps_the_lease_of
     assert in_use.isdisjoint(mesh.held().values())
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("unedited", [1, 2])
 def test_a_mesh_allows_for_renewals_at_the_one_node_that_has_not_lowered_its_lease_time(unedited):
     mesh = lived_in(lease_s=LONG_S)
@@ -84,7 +85,7 @@ def test_a_mesh_allows_for_renewals_at_the_one_node_that_has_not_lowered_its_lea
     assert in_use.isdisjoint(mesh.held().values())
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("unedited", [1, 2])
 def test_a_mesh_allows_for_new_leases_at_the_one_node_that_has_not_lowered_its_lease_time(unedited):
     mesh = lived_in(lease_s=LONG_S)

@@ -91,6 +91,7 @@ def full_mesh(monkeypatch):
     return RoutedMesh(3)
 
 
+@pytest.mark.slow
 @pytest.mark.interpreted
 def test_a_node_beyond_the_limit_is_told_so_and_serves_only_once_there_is_room(full_mesh):
     mesh = full_mesh

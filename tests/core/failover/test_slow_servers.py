@@ -107,6 +107,7 @@ def lose_an_offer(lan, number):
     del lan._note_ack
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ways", ["in out", "in"])
 @pytest.mark.parametrize("has_sync_cable", [False, True])
 @pytest.mark.parametrize(("sick", "loss"), [(0, 0.5), (1, 0.5), (1, 0.8)])
@@ -119,6 +120,7 @@ def test_a_server_with_a_lossy_cable_leaves_newcomers_to_its_partner(sick, loss,
     assert longest_wait_s(lan.come(30, then_s=3)) < 3, "before any retransmission"
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("kind", [AilingLan, AilingMesh])
 def test_the_status_counts_the_copies_that_a_lossy_link_holds_up(kind):
     swarm = kind(2, pool=Pool(0x0A000080, 25, 32))
@@ -151,6 +153,7 @@ class BreakingLan(AilingLan):
         pytest.fail("the server has claimed no further block")
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("owner", [0, 1])
 def test_a_new_block_stays_open_if_only_the_claims_of_the_joining_partner_arrive(owner):
     lan = BreakingLan(owner)
@@ -285,7 +288,7 @@ def test_a_slow_disk_delays_an_ack_by_one_commit_and_the_renewal_has_the_full_ti
     assert {device.lease.lease_time_s for device in devices} == {3600}
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("sync_s", [2.5, 7])
 @pytest.mark.parametrize("slow", [0, 1])
 def test_a_slow_server_serves_its_free_addresses_and_the_devices_that_reach_only_it(slow, sync_s):

@@ -145,6 +145,7 @@ def test_one_returning_owner_does_not_trigger_a_sync() -> None:
     assert syncs_when_owners_return(swarm, UNKNOWN_PEER, OTHER_PEER), "two suggest a partition"
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("returning", "starts_sync"), [(3, False), (4, True)])
 def test_the_sync_threshold_grows_with_the_number_of_owners(returning: int, starts_sync: bool) -> None:
     """Under heavy loss, a few of hundreds of owners return every minute."""

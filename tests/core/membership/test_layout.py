@@ -44,6 +44,7 @@ def partners(swarm):
     return {number: others for number, others in found.items() if others}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("hosts", "config", "expected"),
     [((2, 1, 1), MESH, {}), ((1, 2, 3, 1), MESH, {1: {2}, 2: {1}}), ((1, 2), DECLARED, {}), ((1, 2, 3), DECLARED, {})],
@@ -59,6 +60,7 @@ def test_a_mesh_node_is_no_partner_whatever_the_order_of_starts(hosts, config, e
     assert len(mesh.held()) == len(hosts)
 
 
+@pytest.mark.slow
 def test_the_word_of_one_node_is_enough():
     mesh = Mesh((1, 2))
     mesh.nodes[0] = Node(DECLARED, random.Random(0))
@@ -67,6 +69,7 @@ def test_the_word_of_one_node_is_enough():
     assert partners(mesh) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_clean", [True, False])
 def test_a_corrected_address_ends_the_partnership_and_devices_keep_their_addresses(is_clean):
     mesh = Mesh((1, 2))
@@ -83,6 +86,7 @@ def test_a_corrected_address_ends_the_partnership_and_devices_keep_their_address
     assert held.items() <= mesh.held().items()
 
 
+@pytest.mark.slow
 def test_a_former_partners_longer_leases_are_waited_for():
     mesh = Mesh((1, 2))
     mesh.arrive(0, 1, gap_s=5)
@@ -97,6 +101,7 @@ def test_a_former_partners_longer_leases_are_waited_for():
     assert dead.ends_s > 3600
 
 
+@pytest.mark.slow
 def test_a_dead_partner_keeps_its_waits_when_a_mesh_forms():
     mesh = Mesh((1, 2))
     mesh.stopped.add(1)
@@ -106,6 +111,7 @@ def test_a_dead_partner_keeps_its_waits_when_a_mesh_forms():
     assert partners(mesh) == {0: {1}}
 
 
+@pytest.mark.slow
 def test_a_replacement_with_its_predecessors_address_is_a_partner():
     pair = Mesh((2, 3))
     pair.stopped.add(1)
@@ -131,7 +137,7 @@ def test_two_mesh_nodes_on_one_client_network_serve_through_a_death():
     assert lan.losses() == 0
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("hosts", [(1, 1, 1, 2), (2, 3, 1, 1)])
 def test_a_node_that_joins_in_a_split_gives_no_duplicate_beside_differing_addresses(hosts, seed):

@@ -73,6 +73,7 @@ def test_a_short_block_timeout_still_leaves_time_for_claim_sync() -> None:
     assert swarm.nodes[0].statistics()["mcast.send_inquire"] == 1
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("count", [1, 2, 30])
 def test_the_first_client_of_new_nodes_has_an_address_within_five_seconds(count: int) -> None:
     """Long protocol timers must not delay the first lease."""

@@ -81,6 +81,7 @@ def test_clients_that_all_move_at_once_keep_their_addresses_among_thirty_nodes(w
     assert sent(swarm, "mcast.send_locate") == 0
 
 
+@pytest.mark.slow
 def test_a_new_client_is_offered_an_address_at_once_for_two_peer_packets():
     swarm = settled(8, replace(CONFIG, spare_leases=64))
     before = sent(swarm, "direct.send_pkg")

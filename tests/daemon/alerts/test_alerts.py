@@ -85,6 +85,7 @@ def test_a_lost_partner_yields_one_message_and_its_return_another(site, how, awa
     assert not any("more)" in each.title for each in site.inbox[PHONE])
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("how", ["kill", "stop"])
 def test_a_short_restart_sends_nothing(site, how):
     site.end(1, how)

@@ -30,6 +30,7 @@ def test_an_alert_that_changes_during_its_delivery_is_sent_again(change):
     assert outbox.due(2.0) == []
 
 
+@pytest.mark.slow
 def test_a_redirect_from_https_to_http_is_not_followed(tmp_path, monkeypatch):
     certificate, key = make_certificate(tmp_path)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)

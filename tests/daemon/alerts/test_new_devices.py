@@ -197,6 +197,7 @@ def test_a_replacement_still_knows_its_partners_devices_when_that_has_died(site,
     assert "newcomer2" in site.inbox[0].body
 
 
+@pytest.mark.slow
 def test_devices_are_copied_over_a_slow_link_and_written_once(site):
     macs = [random.Random(number).randbytes(6).hex(":").upper() for number in range(600)]
     save(site.directory / "devices0", {mac: Sighting(0, int(site.time()) - 997 * n) for n, mac in enumerate(macs)}, [])
@@ -220,6 +221,7 @@ def test_a_flood_of_devices_displaces_no_finding():
     assert len(message.body) < 2000
 
 
+@pytest.mark.slow
 def test_devices_are_told_apart_as_their_leases_are(site):
     devices = site.residents.devices
     site.lan.servers[0].ctl("reserve", devices["extender"].mac.hex(":"), "--boot-file", "extender.img")

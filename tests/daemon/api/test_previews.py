@@ -116,6 +116,7 @@ def failed_renewals(lan):
     return lost
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *(pytest.param(x, marks=pytest.mark.slow) for x in range(1, SEEDS))])
 def test_after_random_edits_the_preview_agrees_with_the_renewals(lived_in, seed):
     rng = random.Random(seed)
@@ -148,6 +149,7 @@ CAMERAS = f'{SITE}[[class]]\nname = "cameras"\nmac-prefix = "02:00:5e:10"\n'.rep
 KNOWN_GUEST = '[[reservation]]\nmac = "02:00:5e:10:00:31"\nname = "Lodger"\nhostname = "lodger"\n'
 
 
+@pytest.mark.slow
 def test_a_loss_is_certain_unless_it_depends_on_what_no_lease_records(lived_in):
     server = lived_in.servers[0]
 
@@ -171,6 +173,7 @@ def test_a_loss_is_certain_unless_it_depends_on_what_no_lease_records(lived_in):
             assert f"  {name}\n" in server.ctl(*command, *flags).partition("1 client loses its address.")[2]
 
 
+@pytest.mark.slow
 def test_reservations_only_keeps_the_range_for_when_it_is_turned_off(lived_in):
     def switch(value, **more):
         values = {"reservations-only": value, **more}

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from support.lived_in.network import GUESTS, HOME, newcomer, shared_configuration
 from support.lived_in.virtual import lived_in
 
@@ -15,6 +17,7 @@ def proposed(server):
     return json.loads(server.http(f"/api/v1/devices/{MAC}"))["proposal"].get("address")
 
 
+@pytest.mark.slow
 def test_a_device_that_has_moved_gets_its_latest_address_and_never_a_released_one(lived_in):
     server = lived_in.servers[0]
     at_home = lived_in.residents.boot(newcomer(1, HOME))
@@ -28,6 +31,7 @@ def test_a_device_that_has_moved_gets_its_latest_address_and_never_a_released_on
     assert proposed(server) == at_home
 
 
+@pytest.mark.slow
 def test_a_refused_device_gets_no_address_that_is_leased_reserved_or_withheld(lived_in):
     server = lived_in.servers[0]
 

@@ -60,6 +60,7 @@ def test_a_peer_that_has_rebooted_too_does_not_end_the_wait():
     assert mesh.first_ack(5).options.get(6) == DNS
 
 
+@pytest.mark.slow
 def test_peers_that_are_heard_late_are_asked_at_once():
     mesh = Mesh()
     mesh.isolate(0)

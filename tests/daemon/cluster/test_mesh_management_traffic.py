@@ -79,6 +79,7 @@ def mesh() -> Mesh:
     return mesh
 
 
+@pytest.mark.slow
 def test_a_reboot_concerns_few_nodes(mesh):
     mesh.reboot(0)
     memos = mesh.memos_within(100)

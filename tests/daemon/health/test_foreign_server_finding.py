@@ -101,6 +101,7 @@ def test_the_finding_does_not_return_when_the_lease_of_a_reconnected_device_ends
     assert not findings(lived_in)
 
 
+@pytest.mark.slow
 def test_a_server_that_wins_only_devices_without_a_reservation_is_named(lived_in):
     subnet = f'[[subnet]]\nnetwork = "{HOME}0/24"\nreservations-only = true\n'
     lived_in.servers[0].ask("config-apply", toml=subnet, prune=True)
@@ -153,7 +154,7 @@ def test_a_relay_that_overrides_the_server_identifier_is_no_server(lived_in):
     assert not findings(lived_in)
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [1, 10 * MAX_SERVERS])
 def test_a_flood_takes_bounded_room(servers):
     lan = VirtualLan(1)

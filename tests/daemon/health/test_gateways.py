@@ -38,6 +38,7 @@ def set_up(lan, named, gateways):
             server.feed_event(e.Reconfigure(replace(server.node.config, options=options)))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("named", "gateways", "expected"),
     [(None, 2, set()), (FIRST, 2, {DNS}), (FIRST, 1, {DNS}), (VIRTUAL, 2, {DNS})],

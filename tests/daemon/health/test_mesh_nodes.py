@@ -278,6 +278,7 @@ def test_a_wiped_node_counts_a_dead_replica_and_serves_from_new_blocks():
     assert {text for text, _ in mesh.views()} == {"4 of 4 nodes heard."}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("config", "dead_s"), [(CONFIG, 4000), (KEYED, 0)], ids=["long-dead", "not-yet-missed"])
 def test_a_dead_node_is_named_after_all_others_have_lost_their_stores(config, dead_s):
     mesh = Mesh(config)
@@ -311,6 +312,7 @@ def test_a_node_that_missed_a_retirement_does_not_bring_the_retired_node_back(mo
     assert mesh.texts() == {"4 of 4 nodes heard."}
 
 
+@pytest.mark.slow
 def test_the_former_identity_of_a_reinstalled_node_is_not_passed_on():
     mesh = Mesh()
     mesh.kill_mill()

@@ -57,6 +57,7 @@ def test_every_view_blames_only_the_disk(lived_in, partner_runs):  # noqa: F811
     assert ("peer-missing" in names(attic.ask("status")["problems"])) != partner_runs
 
 
+@pytest.mark.slow
 def test_a_server_with_a_full_disk_says_that_it_renews_once_its_partner_is_dead(lived_in):  # noqa: F811
     attic = set_disk(lived_in, "the disk is full", only_renews=True)
     for _ in range(4):

@@ -378,6 +378,7 @@ def test_the_common_address_of_a_mesh_is_no_single_dns_server(tmp_path, monkeypa
         assert ("dns-not-redundant" in found) == is_single
 
 
+@pytest.mark.slow
 def test_a_mesh_counts_all_its_servers_and_one_is_safe_to_stop():
     mesh = VirtualSwarm(18, CONFIG)
     mesh.run_for(20)

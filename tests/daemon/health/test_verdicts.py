@@ -276,6 +276,7 @@ def test_a_restored_server_is_at_no_time_redundant_without_its_partner():
         lan.run_for(1)
 
 
+@pytest.mark.slow
 def test_the_finding_about_an_unanswered_device_ends_with_the_wait(site):
     site.restore(0)
     site.wait(120)
@@ -350,6 +351,7 @@ def test_a_survivor_without_addresses_names_the_time_of_the_takeover(past, timer
         assert bool(lan.arrive(1)) == is_served
 
 
+@pytest.mark.slow
 def test_a_subnet_with_one_server_on_purpose_is_no_warning(site):
     server = site.lan.servers[0]
     site.lan.feed(1, e.ClientLinkDown("guest0"))
@@ -360,6 +362,7 @@ def test_a_subnet_with_one_server_on_purpose_is_no_warning(site):
     server.http("/redundantz")
 
 
+@pytest.mark.slow
 def test_a_reservations_only_subnet_is_named_and_does_not_look_full(site):
     server = site.lan.servers[0]
     server.ask("set-entry", form="subnet", key=f"subnet {GUESTS}0/24", values={"reservations-only": "true"})
@@ -471,6 +474,7 @@ def test_a_partner_that_has_not_answered_since_a_power_cut_makes_no_stop_safe():
         lan.run_for(1)
 
 
+@pytest.mark.slow
 def test_a_range_that_an_edit_has_filled_serves_no_new_device_whatever_the_partner_last_reported(site):
     server = site.lan.servers[0]
     server.ask("status")
@@ -497,6 +501,7 @@ def test_a_server_that_returns_from_a_stop_alone_does_not_promise_every_renewal(
     assert lan.renew([client]) != {0}
 
 
+@pytest.mark.slow
 def test_a_server_without_its_only_cable_blames_the_cable_alone(site):
     server = site.lan.servers[0]
     state = server.daemon_state()
@@ -509,6 +514,7 @@ def test_a_server_without_its_only_cable_blames_the_cable_alone(site):
     assert (entry["name"], entry["remedies"]) == ("client-link-down", [])
 
 
+@pytest.mark.slow
 def test_a_reservation_for_a_denied_device_warns(site):
     server = site.lan.servers[0]
     server.ctl("deny", "02:00:5e:00:00:77")
@@ -605,6 +611,7 @@ def test_partners_that_are_cut_off_and_full_report_the_new_devices_that_both_lea
         assert 'ddhcp_devices_unserved{devices="new"} 1.0' in server.metrics()
 
 
+@pytest.mark.slow
 def test_a_full_pool_names_the_missing_partner_whose_expired_leases_are_not_reused():
     lan = VirtualLan()
     lan.arrive(1000)

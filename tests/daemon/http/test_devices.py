@@ -67,6 +67,7 @@ def test_a_list_beyond_the_limit_says_so(get, monkeypatch):
     assert (answer["total"], answer["nodes"]["too_many_clients"]) == (2, True)
 
 
+@pytest.mark.slow
 def test_devices_that_share_a_mac_address_have_their_own_rows_pages_and_reservations(lived_in, monkeypatch):
     monkeypatch.setattr(devices, "CLIENTS_TTL_S", 0)
     monkeypatch.setattr(devices, "SEARCH_TTL_S", 0)
@@ -95,6 +96,7 @@ def test_devices_that_share_a_mac_address_have_their_own_rows_pages_and_reservat
         assert get(f"/{row['id']}")["device"]["addresses"] == row["addresses"]
 
 
+@pytest.mark.slow
 def test_every_search_finds_the_same_device(lived_in):
     device = replace(lived_in.residents.devices["laptop"], name="pi", number=0xAB1, client_id=b"\1\xb8\x27\xeb\0\0\1")
     address = lived_in.residents.boot(device)

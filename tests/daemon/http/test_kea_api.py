@@ -131,6 +131,7 @@ def test_what_kea_cannot_see_survives_its_changes(kea):
     assert NODE.items() <= kea.ask("reservation-get", by_mac()).items()
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("host", [NODE, {"subnet-id": LAN_ID, "hw-address": PRINTER, "client-classes": []}])
 def test_the_class_drop_denies_a_host_until_an_update_leaves_it_out(kea, host):
     def is_offered(xid):

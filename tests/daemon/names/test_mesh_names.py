@@ -117,6 +117,7 @@ def make_mesh(tmp_path, monkeypatch):
     return make
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [4, pytest.param(8, marks=pytest.mark.slow)])
 def test_renewals_cost_each_node_one_notice_in_five_minutes(make_mesh, count):
     mesh = make_mesh(count, replicas=2)

@@ -159,6 +159,7 @@ def test_reservations_are_logged_without_a_key() -> None:
     assert [entry["by"] for entry in log(cluster, 2)] == ["root"]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("is_stored", [False, True])
 @pytest.mark.parametrize("ahead", [MAX_AHEAD_S - 3600, MAX_AHEAD_S + 3600, 1 << 62, 1 << 200])
 def test_no_version_freezes_the_configuration(cluster: Cluster, ahead: int, is_stored: bool, tmp_path: Path) -> None:

@@ -1,5 +1,7 @@
 """The change log names the devices that its entries are about."""
 
+import pytest
+
 from support.lived_in.virtual import LivedInLan, lived_in
 
 __all__ = ["lived_in"]
@@ -7,6 +9,7 @@ __all__ = ["lived_in"]
 ABSENT = "02:00:5e:10:00:77"
 
 
+@pytest.mark.slow
 def test_each_server_names_the_device_of_a_change(lived_in: LivedInLan) -> None:
     first = lived_in.servers[0]
     for command, names in (

@@ -65,6 +65,7 @@ def test_without_clients_all_links_together_get_at_most_ten_probes_a_second(is_p
     assert wire.peak() <= 10
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("giaddr", [0, RELAY])
 @pytest.mark.parametrize(("clients", "gap_s"), [(1, 0), (20, 30), (20, 0), (600, 0.002)])
 def test_a_new_client_causes_at_most_two_probes(clients, gap_s, giaddr):
