@@ -23,6 +23,7 @@ pytest_plugins = [
     "support.prerequisites",
     "support.repetitions",
     "support.seeds",
+    "support.thread_guard",
     "support.times",
     "support.write_guard",
 ]
@@ -46,7 +47,7 @@ hypothesis.settings.register_profile(  # timing is not under test, and support.s
     "busy-machine", deadline=None, derandomize=False, suppress_health_check=[hypothesis.HealthCheck.too_slow]
 )
 hypothesis.settings.load_profile("busy-machine")
-hypothesis.settings.register_profile("quick", hypothesis.settings.default, max_examples=25)  # `make test` outside CI
+hypothesis.settings.register_profile("quick", hypothesis.settings.default, max_examples=25)  # see support.quick_tests
 hypothesis.settings.register_profile(  # for tools/mutate.py, which needs no shrunk example
     "mutation", deadline=None, derandomize=True, max_examples=20, phases=("explicit", "generate")
 )
