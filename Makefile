@@ -22,6 +22,7 @@ PYTEST := $(BIN)/python -m pytest --dist worksteal
 ON_COMPILED := -o pythonpath="build/compiled tests" --ignore tests/core/test_outbox.py
 # Importing schemathesis would cost each worker seconds.
 SLOW_NETNS := -m "slow and netns" -p no:schemathesis
+STAGES ?=
 SOAK_ARGS ?=
 EVALUATION_ARGS ?=
 SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
@@ -165,8 +166,8 @@ test: $(VENV)/test.stamp ## run the quick tests, with real DHCP clients in netwo
 	@tools/as-owner tools/unpack test || echo "Going on with the programs that this machine has."
 	@PYTHONPATH=tests tools/as-owner --stay-root $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
-test-all: ## run .ci/run with all repetitions and a fresh seed (as root; DDHCP_SEED=N repeats a run)
-	@DDHCP_REPETITIONS=1 DDHCP_SEED=$${DDHCP_SEED:-$$(shuf -i 2-999999999 -n 1)} .ci/run
+test-all: ## run .ci/run with all repetitions and a fresh seed (as root; DDHCP_SEED=N repeats a run, STAGES=... a part)
+	@DDHCP_REPETITIONS=1 DDHCP_SEED=$${DDHCP_SEED:-$$(shuf -i 2-999999999 -n 1)} .ci/run $(STAGES)
 
 # Downloads ahead of the slow tests, so that no program is replaced while a test uses it.
 test-programs: build/automation.stamp build/wheels.stamp $(call for_repetitions,build/kea3.stamp build/roots.stamp)
@@ -205,7 +206,7 @@ test-packages: venv-dev deb pages compiled build/wheels.stamp build/image.stamp 
 
 test-flood: venv-dev
 	@tools/unpack test
-	@$(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
+	@DDHCP_REPETITIONS=1 $(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
 
 test-newest: build/newest.stamp ## run the quick tests, and those of TLS and set-up, with the newest Python (as root)
 	@tools/unpack test

@@ -1,4 +1,4 @@
-# Runs the quick checks for every change. For a tag, runs every test and keeps the tested packages.
+# Runs the quick checks for every change. Each week and for a tag, runs every test and keeps the tested packages.
 name: Check
 
 on:
@@ -6,12 +6,15 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
 
 permissions:
   contents: read
 
 env:
   DDHCP_REQUIRE_ALL: "1"
+  IS_FULL_RUN: ${{ github.ref_type == 'tag' || github.event_name == 'schedule' }}
 
 jobs:
   check:
@@ -39,16 +42,16 @@ jobs:
       - run: make lint types site sim
       - name: Allow user namespaces, which the runner's Ubuntu restricts
         run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-      - if: github.ref_type != 'tag'
+      - if: env.IS_FULL_RUN != 'true'
         run: tools/as-user make demo test
-      - if: github.ref_type == 'tag'
+      - if: env.IS_FULL_RUN == 'true'
         uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - if: github.ref_type == 'tag'
+      - if: env.IS_FULL_RUN == 'true'
         run: make test-all
-      - if: github.ref_type == 'tag'
+      - if: env.IS_FULL_RUN == 'true'
         uses: actions/upload-artifact@v4
         with:
           name: packages

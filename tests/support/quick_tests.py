@@ -15,7 +15,7 @@ from collections import Counter
 import pytest
 
 from ddhcp.testbed import kernel
-from support import prerequisites
+from support import levels, prerequisites
 
 
 def main(jobs: str, netns_jobs: str, *arguments: str) -> int:
@@ -51,7 +51,8 @@ def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
 
 def _pytest(jobs: str, marks: str, *arguments: str) -> int:
     command = [sys.executable, "-m", "pytest", "-rfE", "--dist", "worksteal", "-n", jobs, "-m", marks]
-    if not prerequisites.are_all_required():
+    is_full_run = prerequisites.are_all_required() and levels.has_repetitions()
+    if not is_full_run:
         command.append("--hypothesis-profile=quick")
     return subprocess.call([*command, *arguments])
 
