@@ -9,7 +9,7 @@ from bench import failover
 pytestmark = pytest.mark.netns
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_clients_keep_their_leases_when_one_server_is_killed(isolated: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(failover, "CLIENTS", 5)
     monkeypatch.setattr(failover, "MIN_NEW_CLIENTS", 3)

@@ -11,6 +11,7 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 LIMIT_S = 360.0
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("scenario", "program"), [("pair", DDHCP), ("routed-pair", DDHCP), ("ipv6", DDHCP), ("single", CEILING)]
 )
@@ -22,11 +23,13 @@ def test_every_client_is_served(scenario: str, program: str) -> None:
     assert scenario != "ipv6" or found["first"]["bound"] == 1
 
 
+@pytest.mark.repetition
 def test_a_client_is_renewed_during_every_command() -> None:
     found = run_job(Job("", "bench.pauses", ALONE["pauses"]), LIMIT_S)
     assert min(*found["ipv4"].values(), *found["ipv6"].values()) > 0
 
 
+@pytest.mark.repetition
 def test_every_management_command_succeeds() -> None:
     found = run_job(Job("", "bench.management", ALONE["management"]), LIMIT_S)
     assert found["leases"] == 200

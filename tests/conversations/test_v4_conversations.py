@@ -34,7 +34,7 @@ def test_ddhcp_does_what_the_other_servers_agree_on(lab: ServerLab, tmp_path: Pa
     compare(draw(seed), lab, tmp_path, seed)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize("seed", seeds(default=1))
 @pytest.mark.parametrize("reserved_by", RESERVED_BY)
 def test_changing_identities(lab: ServerLab, tmp_path: Path, reserved_by: str, seed: int) -> None:

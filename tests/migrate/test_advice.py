@@ -112,6 +112,7 @@ def look_up(question: str) -> str:
     return "".join(answer.split()[-1:])
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("upstream", ["server=127.0.0.1#5353", "server=/home.example/127.0.0.1#5353"])
 def test_all_names_of_the_domain_still_resolve(lab: Lab, tmp_path: Path, upstream: str) -> None:
     other = "port=5353\nhost-record=www.home.example,192.0.2.80\nsrv-host=_ldap._tcp.home.example,www.home.example,389"
@@ -136,6 +137,7 @@ def test_all_names_of_the_domain_still_resolve(lab: Lab, tmp_path: Path, upstrea
             wait_until(lambda: (look_up("scanner"), look_up("printer")) == (address, ""), PATIENCE_S, "the new name")
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("is_proxy_first", [True, False])
 @pytest.mark.parametrize("binding", ["", "bind-interfaces"])
 def test_beside_the_pxe_proxy(lab: Lab, tmp_path: Path, is_proxy_first: bool, binding: str) -> None:
@@ -146,6 +148,7 @@ def test_beside_the_pxe_proxy(lab: Lab, tmp_path: Path, is_proxy_first: bool, bi
         assert lab.offers([Probe(MAC, relay="10.1.0.9")], [True])[0].yiaddr, "unicasts reach ddhcp"
 
 
+@pytest.mark.repetition
 def test_beside_a_proxy_that_is_bound_to_the_interface(lab: Lab, tmp_path: Path) -> None:
     text = "port=0\ninterface=eth0\nbind-interfaces\n"
     proxy = dnsmasq(tmp_path, "proxy", f"{text}dhcp-range=10.1.0.0,proxy\npxe-service=x86PC,Install,pxelinux")
@@ -165,6 +168,7 @@ def answerers(lab: Lab) -> set[str]:
     return found
 
 
+@pytest.mark.repetition
 def test_a_network_that_is_left_out_stays_with_dnsmasq(lab: Lab, tmp_path: Path) -> None:
     report = Report(tmp_path, f"port=0\n{RANGE}dhcp-range=10.2.0.100,10.2.0.199\n", "--network", "10.1.0.0/24")
     with report.ddhcp(), report.dnsmasq():
@@ -173,6 +177,7 @@ def test_a_network_that_is_left_out_stays_with_dnsmasq(lab: Lab, tmp_path: Path)
     assert "10.1.0." not in (tmp_path / "new.log").read_text()
 
 
+@pytest.mark.repetition
 def test_a_dhcpv6_client_renews_its_address_in_a_constructed_range(lab: Lab, tmp_path: Path) -> None:
     text, leases = "port=0\ndhcp-range=::100,::101,constructor:eth0\n", tmp_path / "old.conf.leases"
     with connected() as wire:
@@ -203,6 +208,7 @@ def advertisement(router: contextlib.AbstractContextManager[None]) -> dict[objec
     return found
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("text", "lifetime_s"),
     [

@@ -115,6 +115,7 @@ def converse(wire: socket.socket, device: Probe, frames: list[bytes]) -> None:
         assert ask(request).message_type == c.ACK
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("server", ["dnsmasq", "dhcpd", "kea"])
 def test_only_planted_mistakes_show(
     lab: ServerLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], server: str

@@ -119,6 +119,7 @@ def lab(isolated: None) -> Iterator[Lab]:
 
 @pytest.mark.netns
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("server", "text", "variants"),
     [

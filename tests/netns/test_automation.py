@@ -346,6 +346,7 @@ def test_the_api_server_accepts_the_manifest(isolated, tmp_path):
         assert status == 201, text
 
 
+@pytest.mark.repetition
 def test_the_manifests_configuration_serves_clients_and_probes(isolated, tmp_path):
     switch = Switch(tmp_path, "switch7", "192.168.7.1")
     (container,) = MANIFEST[-1]["spec"]["template"]["spec"]["containers"]

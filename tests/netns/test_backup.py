@@ -92,6 +92,7 @@ def test_a_lost_pair_is_restored_on_other_hardware(switch: Switch, tmp_path: Pat
     assert not switch.lease([blocked], UNANSWERED_S)
 
 
+@pytest.mark.repetition
 def test_an_export_is_restored_with_or_without_the_old_settings(switch: Switch, tmp_path: Path) -> None:
     host = switch.host("attic", FIRST)
     original = host.json(INIT)
@@ -124,6 +125,7 @@ def test_an_export_is_restored_with_or_without_the_old_settings(switch: Switch, 
         assert not switch.lease([blocked], UNANSWERED_S)
 
 
+@pytest.mark.repetition
 def test_a_restore_looks_for_other_servers_wherever_it_will_serve(switch: Switch, tmp_path: Path) -> None:
     export, backup = tmp_path / "export.toml", tmp_path / "backup"
     export.write_text('[[subnet]]\nnetwork = "192.168.1.0/24"\n[[subnet]]\nnetwork = "10.9.0.0/24"\n')

@@ -90,6 +90,7 @@ def test_a_running_network_moves_to_a_pair_and_no_device_changes_its_address(swi
     assert RELAYED in second.run("ddhcpctl leases --json").stdout
 
 
+@pytest.mark.repetition
 def test_dnsmasq_s_own_machine_stays_the_router_even_if_it_does_not_forward(first: Host) -> None:
     first.run("echo 0 >/proc/sys/net/ipv4/ip_forward; sed -i /router/d /etc/dnsmasq.conf; cp /etc/dnsmasq.conf /run")
     router = f'routers = ["{FIRST}"]'
@@ -100,6 +101,7 @@ def test_dnsmasq_s_own_machine_stays_the_router_even_if_it_does_not_forward(firs
     assert router not in first.run("ddhcp-import -n /etc/dnsmasq.conf").stdout
 
 
+@pytest.mark.repetition
 def test_a_failure_leaves_nothing_behind(switch: Switch, first: Host) -> None:
     refused = first.run(f"{INIT} --yes", status=2).stderr
     assert "has port 67 on eth0" in refused
@@ -128,6 +130,7 @@ def test_a_failure_leaves_nothing_behind(switch: Switch, first: Host) -> None:
     assert RELAYED in first.run("ddhcpctl leases --json").stdout
 
 
+@pytest.mark.repetition
 def test_an_old_server_in_a_network_that_nobody_has_named_stops_the_switch(switch: Switch, tmp_path: Path) -> None:
     new = switch.host("attic", FIRST)
     with contextlib.closing(Switch(tmp_path, "switch1", "10.9.0.1")) as vlan:
@@ -148,6 +151,7 @@ def test_an_old_server_in_a_network_that_nobody_has_named_stops_the_switch(switc
         assert switch.lease(new_clients(1))
 
 
+@pytest.mark.repetition
 def test_a_service_that_has_further_subnets_is_not_stopped(first: Host) -> None:
     first.write("/etc/dnsmasq.conf", f"{DNSMASQ}port=0\n")  # DNS would be a reason of its own to keep dnsmasq
     first.write("/run/bin/systemctl", SYSTEMCTL)
@@ -158,6 +162,7 @@ def test_a_service_that_has_further_subnets_is_not_stopped(first: Host) -> None:
     assert "leases nothing in 10.9.0.0/24" in refused
 
 
+@pytest.mark.repetition
 def test_one_subnet_moves_and_dnsmasq_keeps_the_other(switch: Switch, first: Host, tmp_path: Path) -> None:
     moved, kept = new_clients(2)
     with contextlib.closing(Switch(tmp_path, "switch1", "10.9.0.1")) as vlan:

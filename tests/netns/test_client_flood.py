@@ -65,6 +65,7 @@ def flood(others: Iterable[bytes]) -> Iterator[None]:
         process.kill()
 
 
+@pytest.mark.repetition
 def test_existing_clients_keep_their_leases_during_a_flood(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     """I25, W11: messages of every kind, for longer than a lease."""
     mesh, calls, hook = make_mesh(1), tmp_path / "calls", tmp_path / "hook"

@@ -104,7 +104,7 @@ def assert_never_refused(mesh: Mesh, client: int, since: int = 0) -> None:
 # -- startup ------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_three_nodes_have_a_block_each_soon_after_their_start(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(3)
 
@@ -191,7 +191,7 @@ def block_unicast_renewals(mesh: Mesh, client: int) -> None:
         subprocess.run(["nft", rules.replace("hook output", "hook input")], check=True)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_clients_rebind_when_unicast_renewals_are_lost(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 1, *SHORT_LEASES)
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
@@ -216,6 +216,7 @@ def test_clients_rebind_when_unicast_renewals_are_lost(make_mesh: Callable[[int]
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_program
 def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int], Mesh], program: Program) -> None:
     """dhclient and dhcpcd use INIT-REBOOT. udhcpc sends the address given by -r in a DISCOVER."""
@@ -240,6 +241,7 @@ def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int]
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_program
 def test_release_frees_the_address(make_mesh: Callable[[int], Mesh], program: Program) -> None:
     mesh = running_mesh(make_mesh, 1, *MANUAL_LEASES)
@@ -258,6 +260,7 @@ def test_release_frees_the_address(make_mesh: Callable[[int], Mesh], program: Pr
 
 @pytest.mark.parametrize("home_stopped", [False, True], ids=["home-alive", "home-stopped"])
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_clients_keep_their_address_through_a_move_and_back(
     make_mesh: Callable[[int], Mesh], home_stopped: bool
 ) -> None:
@@ -279,7 +282,7 @@ def test_clients_keep_their_address_through_a_move_and_back(
     assert len(set(addresses.values())) == len(clients)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_dhcpcd_sees_carrier_loss_on_each_move_and_keeps_its_address(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 2, *NODE)
     client = mesh.join(0, DHCPCD)
@@ -294,7 +297,7 @@ def test_dhcpcd_sees_carrier_loss_on_each_move_and_keeps_its_address(make_mesh: 
 # -- many clients -------------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_hundred_clients_hold_exactly_one_address_each(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 1, "-L", "-t", str(TENTATIVE_S), "-b", "7", "-s", "20")
     rng = random.Random(1)
@@ -322,8 +325,8 @@ def test_a_hundred_clients_hold_exactly_one_address_each(make_mesh: Callable[[in
 # -- network-test roam --------------------------------------------------------------------------------------
 
 
+@pytest.mark.repetition
 @every_program
-@pytest.mark.slow
 def test_the_roam_command_reports_the_kept_address(
     make_mesh: Callable[[int], Mesh], program: Program, capsys: pytest.CaptureFixture[str]
 ) -> None:

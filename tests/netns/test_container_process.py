@@ -29,6 +29,7 @@ def recreate(host: Host, variables: str) -> str:
     return " ".join(log.split())
 
 
+@pytest.mark.repetition
 def test_a_server_on_the_wrong_network_is_corrected(switch: Switch, tmp_path: Path) -> None:
     host = switch.host("attic", FIRST)
     host.run("mkdir -m 777 /etc/ddhcp")

@@ -74,6 +74,7 @@ def startup_error(mesh: Mesh, *arguments: str, prefix: tuple[str, ...] = (), rea
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
 )
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_bad_input_gets_one_line_and_status_2(
     make_mesh: Callable[[int], Mesh], arguments: tuple[str, ...], part: str
 ) -> None:
@@ -97,6 +98,7 @@ def test_a_taken_port_is_refused(make_mesh: Callable[[int], Mesh]) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("capability", ["net_raw", "net_bind_service"])
 def test_a_missing_capability_is_named(make_mesh: Callable[[int], Mesh], capability: str) -> None:
     prefix = ("setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}")
@@ -123,6 +125,7 @@ def receives_a_claim(node: Node) -> Callable[[], bool]:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("how", ["down and up", "recreated"])
 def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(2)
@@ -157,7 +160,7 @@ def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Me
     assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address, "the owner is reachable again"
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize("how", ["down and up", "recreated"])
 def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)
@@ -177,7 +180,7 @@ def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Me
     assert mesh.nodes[0].running
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize("how", ["down", "missing"])
 def test_the_daemon_waits_for_a_missing_server_link(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)
@@ -255,6 +258,7 @@ def test_the_control_socket_is_for_its_owner_only(make_mesh: Callable[[int], Mes
     ],
 )
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_a_pool_outside_the_client_network_logs_a_warning(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, settings: str, warns: bool
 ) -> None:
@@ -266,7 +270,7 @@ def test_a_pool_outside_the_client_network_logs_a_warning(
     assert (" pool-elsewhere " in node.read_log()) is warns
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_renumbering_an_interface_out_of_the_pool_logs_a_warning(make_mesh: Callable[[int], Mesh]) -> None:
     """Without -N its new network would be served instead."""
     mesh = make_mesh(1)
@@ -282,6 +286,7 @@ def test_renumbering_an_interface_out_of_the_pool_logs_a_warning(make_mesh: Call
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_termination_signal_stops_the_daemon_cleanly(
     make_mesh: Callable[[int], Mesh], number: signal.Signals

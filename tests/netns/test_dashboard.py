@@ -147,6 +147,7 @@ def test_the_pages_follow_the_mesh(site: Site, page: Page) -> None:
     expect(page.locator("#servers li")).to_have_count(1)
 
 
+@pytest.mark.repetition
 def test_the_page_survives_the_daemons_restart(site: Site, page: Page) -> None:
     address = dotted(bind(0, 1).address)
     go(page, "devices")
@@ -165,6 +166,7 @@ def test_the_page_survives_the_daemons_restart(site: Site, page: Page) -> None:
     expect(page.locator("#device")).to_contain_text("has restarted or taken over since the last renewal")
 
 
+@pytest.mark.repetition
 def test_a_late_answer_does_not_appear_on_the_next_page(site: Site, page: Page) -> None:
     leased = bind(0, 1).address
     # The block of the only lease is this server's. Its addresses 2 and 3 are never the gateway or the pool's ends.
@@ -184,6 +186,7 @@ def test_a_late_answer_does_not_appear_on_the_next_page(site: Site, page: Page) 
     expect(page.locator("main")).to_contain_text("neither an IP address")
 
 
+@pytest.mark.repetition
 def test_the_block_map_supports_keyboard_navigation_and_zoom(site: Site, page: Page) -> None:
     owners = [name for realm, name in enumerate(("this server", "cellar")) if 0 in site.mesh.nodes[realm].blocks()]
     state = f"owned by {owners[0]}" if owners else "free"  # nodes choose their blocks at random
@@ -225,6 +228,7 @@ def test_a_visitor_signs_in_and_the_theme_is_remembered(site: Site, page: Page) 
     expect(page.locator("#user")).to_have_text("ann")
 
 
+@pytest.mark.repetition
 def test_long_lists_are_paged_filtered_and_sorted(site: Site, page: Page) -> None:
     networks = ["10.0.0.0/20", *(f"192.168.{number}.0/24" for number in range(12))]
     toml = "".join(f'[[subnet]]\nnetwork = "{each}"\nname = "{"w" * 40}{n}"\n' for n, each in enumerate(networks))
@@ -262,6 +266,7 @@ def test_long_lists_are_paged_filtered_and_sorted(site: Site, page: Page) -> Non
     expect(page.locator("#map-cell")).to_contain_text("192.168.3.0 – 192.168.3.7")
 
 
+@pytest.mark.repetition
 def test_an_unknown_state_of_a_partner_is_shown_as_the_daemon_words_it(site: Site, page: Page) -> None:
     status = Daemon(site.mesh.nodes[0].socket).ask("status")
     page.route("**/api/v1/status", lambda route: route.fulfill(json=status))

@@ -184,6 +184,7 @@ def test_a_refused_device_is_reserved_from_the_list(pair, page):
     pair.reboot_into(client, "192.168.1.61")
 
 
+@pytest.mark.repetition
 def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
     press(page, "Check now")
     expect(page.locator("#check-result")).to_contain_text("Checked 5 subnets on attic, cellar")
@@ -203,6 +204,7 @@ def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
     expect(page.locator("#verdict")).to_have_text("Redundant")
 
 
+@pytest.mark.repetition
 def test_a_harmful_edit_is_warned_of_and_its_finding_leaves_once_mended(pair, page):
     go(page, "subnets/192.168.2.0/24")
     shown = review(page, "Edit subnet", {"routers": "192.168.20.1"})
@@ -220,6 +222,7 @@ def test_a_harmful_edit_is_warned_of_and_its_finding_leaves_once_mended(pair, pa
     expect(page.locator("#findings")).not_to_contain_text("192.168.20.1")
 
 
+@pytest.mark.repetition
 def test_empty_fields_show_what_they_inherit(page):
     go(page, f"subnets/{LAN}")
     press(page, "Edit subnet")
@@ -232,6 +235,7 @@ def test_empty_fields_show_what_they_inherit(page):
     expect(lease_time).to_have_attribute("placeholder", "10m (subnet guests)")
 
 
+@pytest.mark.repetition
 def test_a_server_links_to_the_dashboard_of_its_partner(page):
     go(page, "servers")
     page.get_by_role("link", name="Dashboard of cellar").click()
@@ -239,6 +243,7 @@ def test_a_server_links_to_the_dashboard_of_its_partner(page):
     expect(page.get_by_role("dialog", name="Sign in")).to_be_visible()
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("name", ["laptop", "camera"])  # the camera is reserved by its client identifier
 def test_a_device_gets_a_name_and_keeps_its_address(pair, page, name):
     device, address = pair.residents.devices[name], pair.residents.addresses[name]
@@ -283,6 +288,7 @@ def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
     expect(page.get_by_label("Search devices")).to_have_value("salon tele")
 
 
+@pytest.mark.repetition
 def test_a_device_is_denied_released_allowed_and_found_in_the_history(pair, page):
     go(page, "settings")
     change(page, "Edit settings", {"store.history": "30d"})
@@ -369,6 +375,7 @@ def relayed_offer(options=None):
     return None
 
 
+@pytest.mark.repetition
 def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
     go(page, "subnets")
     review(page, "Add subnet", {"network": LAN})
@@ -393,6 +400,7 @@ def test_a_relayed_subnet_with_a_switch_port_is_added_and_deleted(pair, page):
     assert relayed_offer() is None
 
 
+@pytest.mark.repetition
 def test_a_subnet_that_follows_its_interface_is_added_edited_and_deleted(pair, page):
     prefix = "2001:db8:7::/64"
     go(page, "subnets")
@@ -410,6 +418,7 @@ def test_a_subnet_that_follows_its_interface_is_added_edited_and_deleted(pair, p
         pair.attic.run("ip address delete 2001:db8:7::2/64 dev vlan2")
 
 
+@pytest.mark.repetition
 def test_network_boot_follows_the_order_of_the_classes(pair, page):
     uefi = {c.OPT_VENDOR_CLASS: b"PXEClient:Arch:00009:UNDI"}
     ipxe = uefi | {c.OPT_USER_CLASS: b"iPXE"}
@@ -430,6 +439,7 @@ def test_network_boot_follows_the_order_of_the_classes(pair, page):
     assert pair.reboot(booted[1]).boot_file == "undionly.kpxe"
 
 
+@pytest.mark.repetition
 def test_a_form_keeps_the_change_of_somebody_else(pair, page):
     go(page, f"subnets/{LAN}")
     expect(review(page, "Edit subnet", {"name": "house"})).to_contain_text("1 changed")
@@ -452,6 +462,7 @@ def test_a_form_keeps_the_change_of_somebody_else(pair, page):
     expect(page.locator("#change")).to_have_count(0)
 
 
+@pytest.mark.repetition
 def test_the_text_shows_errors_at_their_lines_and_overwrites_nothing(pair, page):
     go(page, "text")
     editor = page.get_by_label("Shared configuration")
@@ -475,6 +486,7 @@ def test_the_text_shows_errors_at_their_lines_and_overwrites_nothing(pair, page)
     expect(editor).to_have_value(re.compile("ntp-servers"))
 
 
+@pytest.mark.repetition
 def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_path):
     with visit(browser, f"{URL}#token={pair.token}") as unnamed:
         go(unnamed, "settings")
@@ -519,6 +531,7 @@ def second_pair(browser, tmp_path):
         yield switch, roof, garage, token, resources.enter_context(visit(browser, printed["dashboard"]))
 
 
+@pytest.mark.repetition
 def test_concurrent_edits_are_resolved_and_a_dead_partner_is_declared_down_and_retired(second_pair):
     switch, roof, garage, token, page = second_pair
     garage.run("nft -f /dev/stdin", given=PARTITION)
@@ -629,6 +642,7 @@ def test_a_read_token_sees_no_secret_and_no_control(pair, browser, pages):
         expect(page.get_by_role("dialog", name="Sign in")).to_be_visible()
 
 
+@pytest.mark.repetition
 def test_each_main_action_is_a_few_keys_away(pair, page):
     pair.wait_for("devices?search=toaster", pair.lease("toaster").id)
     for steps in (

@@ -45,6 +45,7 @@ def test_counts_past_holders_and_changes_after_a_device_has_left(lived_in: Lived
         expect(page.locator("#changes summary").first).to_contain_text(MARKUP)
 
 
+@pytest.mark.repetition
 def test_reserve_serves_the_device_of_its_row(lived_in: LivedInLan) -> None:
     server = lived_in.servers[0]
     residents = lived_in.residents

@@ -33,6 +33,7 @@ def test_the_pages_of_a_survivor_and_its_replacement_show_the_waits_of_their_sta
                 expect(page.get_by_role("button", name="End the wait")).to_be_visible()
 
 
+@pytest.mark.repetition
 def test_a_release_beside_a_dead_partner_has_its_advice_and_a_failing_disk_has_none(lived_in: LivedInLan) -> None:
     survivor = lived_in.servers[0]
     address = lived_in.residents.addresses["tv"]
@@ -56,6 +57,7 @@ def test_a_release_beside_a_dead_partner_has_its_advice_and_a_failing_disk_has_n
         expect(page.locator("#servers button")).to_have_count(0)
 
 
+@pytest.mark.repetition
 def test_a_foreign_server_is_accepted_with_a_button(lived_in: LivedInLan) -> None:
     server = lived_in.servers[0]
     server.ctl("config", "set", f"accepted-servers={HOME}9")

@@ -196,6 +196,7 @@ def capabilities(node: Node) -> int:
     return int(Path(f"/proc/{node.process.pid}/status").read_text().partition("CapEff:")[2].split()[0], 16)
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [4], indirect=True)
 def test_an_unprivileged_daemon_follows_a_prefix_that_comes_changes_and_goes(site: Site, tmp_path: Path) -> None:
     place = Path("/run/ddhcp-prefix")
@@ -249,6 +250,7 @@ def test_an_unprivileged_daemon_follows_a_prefix_that_comes_changes_and_goes(sit
     assert "internal-error" not in node.read_log()
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [3], indirect=True)
 def test_a_server_without_ipv6_subnets_loads_no_dhcpv6_until_a_peer_shares_one(site: Site, tmp_path: Path) -> None:
     key, file = tmp_path / "key", tmp_path / "ddhcp.toml"
@@ -277,6 +279,7 @@ def test_a_server_without_ipv6_subnets_loads_no_dhcpv6_until_a_peer_shares_one(s
     assert "client-link-down" not in problems(second)
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [2], indirect=True)
 def test_a_server_without_ipv4_waits_for_its_shared_subnet_and_restarts_with_it(site: Site, tmp_path: Path) -> None:
     key, file = tmp_path / "key", tmp_path / "ddhcp.toml"
@@ -300,6 +303,7 @@ def test_a_server_without_ipv4_waits_for_its_shared_subnet_and_restarts_with_it(
     assert "pool=2001:db8:1::/64" in node.read_log()
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [1], indirect=True)
 def test_what_prevents_the_start_is_said_in_one_line(site: Site, tmp_path: Path) -> None:
     file = tmp_path / "ddhcp.toml"

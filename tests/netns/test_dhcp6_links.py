@@ -252,7 +252,7 @@ def advertise(site: Site, machine: int, flags: int, *, hops: int = 255, code: in
         sock.sendto(message, to)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize(("router", "flags"), [(OTHER, 0x80), (SERVER, 0x40)])
 def test_missing_advertisements_are_reported(site: Site, driver: Driver, router: int, flags: int) -> None:
     with closing(site.mesh.capture_at_node(SERVER, "lan0")) as capture:
@@ -273,7 +273,7 @@ def test_missing_advertisements_are_reported(site: Site, driver: Driver, router:
     assert driver.links.status().unadvertised
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_link_for_relays_needs_no_advertisements(driver: Driver) -> None:
     driver.policy = Policy(subnets6=POLICY.subnets6[1:])
     driver.step()
@@ -282,6 +282,7 @@ def test_a_link_for_relays_needs_no_advertisements(driver: Driver) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("router", [SERVER, OTHER])
 @pytest.mark.needs("radvd")
 def test_a_running_radvd_answers_the_solicitations(site: Site, driver: Driver, router: int) -> None:

@@ -65,6 +65,7 @@ def names(path: Path) -> set[str]:
     return set(re.findall(r"^(\S+)\s+printer", path.read_text(), re.MULTILINE)) if path.exists() else set()
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [6], indirect=True)
 def test_real_clients_follow_a_prefix_change_while_one_server_is_dead(site: Site, tmp_path: Path) -> None:
     """The subnet is in the shared configuration. The second server's interface has another name."""
@@ -129,6 +130,7 @@ def test_real_clients_follow_a_prefix_change_while_one_server_is_dead(site: Site
     assert not any("internal-error" in node.read_log() for node in nodes)
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [6], indirect=True)
 def test_real_routers_follow_with_their_delegated_prefixes_while_one_server_is_dead(site: Site, tmp_path: Path) -> None:
     file = tmp_path / "ddhcp.toml"
@@ -161,6 +163,7 @@ def test_real_routers_follow_with_their_delegated_prefixes_while_one_server_is_d
     assert "internal-error" not in nodes[1].read_log()
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [3], indirect=True)
 def test_a_registered_address_is_listed_also_after_a_restart_and_stays_in_the_history(
     site: Site, tmp_path: Path
@@ -209,6 +212,7 @@ def test_a_registered_address_is_listed_also_after_a_restart_and_stays_in_the_hi
     assert "internal-error" not in node.read_log()
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("site", [1], indirect=True)
 def test_all_allowed_interfaces_are_served_in_both_families_within_the_limits_of_the_unit(
     site: Site, tmp_path: Path

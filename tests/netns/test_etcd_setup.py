@@ -96,6 +96,7 @@ def test_the_documented_cluster_survives_the_loss_of_a_member(members: list[Debi
         assert etcd.get("key").value == "value"
 
 
+@pytest.mark.repetition
 def test_separate_clusters_are_refused_however_many_are_reachable(members: list[DebianEtcd]) -> None:
     restart(members, *["ETCD_DATA_DIR"] * 3)
     for member in members:
@@ -104,6 +105,7 @@ def test_separate_clusters_are_refused_however_many_are_reachable(members: list[
         member.stop()
 
 
+@pytest.mark.repetition
 def test_a_member_of_another_cluster_is_reported_and_never_used(members: list[DebianEtcd]) -> None:
     restart(members, "ETCD_DATA_DIR", "", "")
     etcd = Etcd(URLS)
@@ -118,6 +120,7 @@ def test_a_member_of_another_cluster_is_reported_and_never_used(members: list[De
             etcd.get("key")
 
 
+@pytest.mark.repetition
 def test_a_nodes_address_does_not_depend_on_the_route_at_its_start(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:

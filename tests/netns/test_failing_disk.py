@@ -150,6 +150,7 @@ def test_the_daemon_recovers_from_a_full_disk(site: Site) -> None:
     assert_recovered(site)
 
 
+@pytest.mark.repetition
 @pytest.mark.usefixtures("reader")
 @pytest.mark.slow  # remounting needs real root
 def test_the_daemon_recovers_from_a_read_only_disk(site: Site) -> None:
@@ -163,7 +164,7 @@ def test_the_daemon_recovers_from_a_read_only_disk(site: Site) -> None:
     assert_recovered(site)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_the_daemon_recovers_from_a_locked_database(site: Site) -> None:
     with contextlib.closing(sqlite3.connect(site.disk / "leases.sqlite", isolation_level=None)) as intruder:
         intruder.execute("begin immediate")
@@ -187,7 +188,7 @@ def ext4(tmp_path: Path, isolated: None) -> Iterator[Path]:
     subprocess.run(["umount", "--lazy", place], check=True)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_daemon_without_root_renews_on_a_full_ext4_across_restarts(
     ext4: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -227,8 +228,8 @@ def replace(path: Path) -> None:
     path.write_bytes(os.urandom(50_000))
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("damage", [delete, replace])
-@pytest.mark.slow
 def test_a_database_lost_at_runtime_is_recreated(site: Site, damage: Callable[[Path], None]) -> None:
     path = site.disk / "leases.sqlite"
     damage(path)

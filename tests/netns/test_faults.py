@@ -169,6 +169,7 @@ def assert_all_different(clients: list[DhcpClient]) -> None:
 # -- crashes ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.repetition
 def test_clients_keep_their_addresses_across_an_owners_crash_and_restart(
     make_site: Callable[..., tuple[Mesh, Population]],
 ) -> None:
@@ -183,6 +184,7 @@ def test_clients_keep_their_addresses_across_an_owners_crash_and_restart(
     move_and_keep(mesh, addresses, 0)
 
 
+@pytest.mark.repetition
 def test_exhausted_survivors_do_not_reallocate_a_dead_owners_leases(
     make_site: Callable[..., tuple[Mesh, Population]],
 ) -> None:
@@ -214,6 +216,7 @@ LINK_FAULTS = {
 }
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("fault", LINK_FAULTS)
 def test_clients_on_both_sides_of_a_faulty_link_keep_their_addresses(
     make_site: Callable[..., tuple[Mesh, Population]], fault: str
@@ -234,6 +237,7 @@ def test_clients_on_both_sides_of_a_faulty_link_keep_their_addresses(
     move_and_keep(mesh, addresses, 1)
 
 
+@pytest.mark.repetition
 def test_exhausting_both_sides_of_a_partition_causes_no_duplicates(
     make_site: Callable[..., tuple[Mesh, Population]],
 ) -> None:
@@ -256,6 +260,7 @@ def test_exhausting_both_sides_of_a_partition_causes_no_duplicates(
 # -- processes and clocks -----------------------------------------------------------------------------------
 
 
+@pytest.mark.repetition
 def test_an_owner_paused_beyond_its_claims_causes_no_duplicates(
     make_site: Callable[..., tuple[Mesh, Population]],
 ) -> None:
@@ -275,6 +280,7 @@ def test_an_owner_paused_beyond_its_claims_causes_no_duplicates(
     assert [client for client in at_home if client.address], "the resumed node serves again"
 
 
+@pytest.mark.repetition
 def test_a_duplicate_node_id_causes_no_duplicate_addresses(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(3)
     share_node_id(mesh.network, (0, 1))
@@ -296,6 +302,7 @@ def test_a_duplicate_node_id_causes_no_duplicate_addresses(make_mesh: Callable[[
     assert audit.duplicate_assignments(held) == []
 
 
+@pytest.mark.repetition
 def test_wall_clock_steps_do_not_change_lease_expiry(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     """The clock steps by a day, at runtime and across a restart."""
     mesh, clock = make_mesh(1), WallClock(tmp_path / "clock")

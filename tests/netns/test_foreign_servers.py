@@ -55,6 +55,7 @@ def test_foreign_servers_are_named(isolated, tmp_path):
         assert not host.json("ddhcpctl status")["statistics"]["dhcp.recv_discover"]
 
 
+@pytest.mark.repetition
 def test_a_router_that_wins_a_device_and_a_new_device_are_reported_unasked(isolated, tmp_path):
     with closing(Switch(tmp_path)) as switch, closing(WebServer(ROUTER)) as web:
         host, router = switch.host("attic", "192.168.1.2"), switch.host("old", "192.168.1.9")

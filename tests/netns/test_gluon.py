@@ -63,7 +63,7 @@ def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh)
     assert "pool-elsewhere" not in node.read_log()
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize("has_key", [False, True])
 def test_a_new_node_lists_its_clients_only_with_a_key(make_mesh, has_key, tmp_path):
     site = "prefix4 = '10.0.0.0/20', next_node = {ip4 = '10.0.0.1'}, ddhcpd = {range = '10.0.4.0/22'}"
@@ -93,7 +93,7 @@ def test_a_new_node_lists_its_clients_only_with_a_key(make_mesh, has_key, tmp_pa
     wait_until(lambda: answer() == expected, PATIENCE_S, "the answer")
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_the_server_identifier_need_not_be_on_this_host(make_mesh):
     mesh = make_mesh(1)
     run(mesh.network.require_realm(0), BRIDGE)
@@ -109,7 +109,7 @@ def test_the_server_identifier_need_not_be_on_this_host(make_mesh):
     assert mesh.wait_for_lease(client, PATIENCE_S, seen) == address
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize("more", [(), (*SITE, "-c", "lo")], ids=["no identifier", "several interfaces"])
 def test_otherwise_the_interface_waits_for_an_address(make_mesh, more):
     mesh = make_mesh(1)

@@ -53,7 +53,7 @@ def add_management_link(namespace: str, *, with_address: bool = True) -> None:
     ip(f"-n {namespace} link set mgmt1 up")
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_one_host_cannot_exhaust_the_connection_slots(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     add_management_link(layout.node_namespace(0))
@@ -95,7 +95,7 @@ def test_a_listen_address_is_reachable_only_through_its_own_interface(make_mesh:
     wait_until(lambda: status() == 403, PATIENCE_S, "HTTP on the new interface")
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_http_on_an_interface_follows_its_address_and_stays_off_others(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     namespace = layout.node_namespace(0)
@@ -113,7 +113,7 @@ def test_http_on_an_interface_follows_its_address_and_stays_off_others(make_mesh
         socket.create_connection(("10.98.0.1", 8067), PATIENCE_S)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     namespace = layout.node_namespace(0)

@@ -54,6 +54,7 @@ def distinct(clients: list[DhcpClient]) -> bool:
 
 @pytest.mark.parametrize(("servers", "is_routed"), [(1, False), (2, False), (2, True)])
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_clients_keep_their_leases_and_new_ones_are_served(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, servers: int, is_routed: bool
 ) -> None:

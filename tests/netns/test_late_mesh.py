@@ -23,6 +23,7 @@ def status(node):
     return json.loads(b"".join(ask(node.socket, Request(Command.JSON, arguments={"command": "status"}))))
 
 
+@pytest.mark.repetition
 def test_silence_for_less_than_the_given_tentative_timeout_proves_nothing(make_mesh):
     mesh, port = make_mesh(2), layout.server_port(1)
     subprocess.run(["ip", "link", "set", port, "nomaster"], check=True)

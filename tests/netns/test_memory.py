@@ -148,6 +148,7 @@ def send_the_most_that_is_parsed(server: Server) -> None:
         assert 400 in dict(server.endure([upload] * 2))
 
 
+@pytest.mark.repetition
 def test_no_request_takes_the_daemon_to_the_units_limit(server: Server) -> None:
     for version in range(4):
         server.apply(reservations(version))

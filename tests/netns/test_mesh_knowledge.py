@@ -56,6 +56,7 @@ def test_names_cross_between_releases_and_later_ones_follow(make_mesh, tmp_path)
         )
 
 
+@pytest.mark.repetition
 def test_a_diskless_node_gets_the_options_and_tells_its_addresses(make_mesh, tmp_path):
     mesh = make_mesh(2)
     key = tmp_path / "key"

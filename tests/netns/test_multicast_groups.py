@@ -27,6 +27,7 @@ def complaint(node):
     return "".join(x["text"] for x in status["problems"] if x["name"] == "multicast-filtered")
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize(("group", "has_key"), [("ff02::1234", False), ("ff02::1235", True)])
 def test_a_filtered_group_is_reported_until_it_is_open(make_mesh, tmp_path, group, has_key):
     mesh = make_mesh(2)

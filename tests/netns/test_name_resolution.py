@@ -149,6 +149,7 @@ def test_names_resolve_through_each_resolver_whichever_server_dies(site: Site, t
         check("third")
 
 
+@pytest.mark.repetition
 def test_a_name_stays_while_its_holder_answers_and_then_moves(site: Site) -> None:
     cable, first = site.join("laptop")
     site.await_answers(cable, "laptop.home.example", [first])
@@ -160,6 +161,7 @@ def test_a_name_stays_while_its_holder_answers_and_then_moves(site: Site) -> Non
     site.await_answers(radio, f"laptop.home.example -x {first} -x {second}", [second, "laptop.home.example."])
 
 
+@pytest.mark.repetition
 def test_a_server_that_returns_does_not_publish_outdated_names(site: Site, tmp_path: Path) -> None:
     asker, _ = site.join("asker")
     client = RenamedClient(bytes((2, 0, 0, 9, 0, 1)), random.Random(1))
@@ -178,6 +180,7 @@ def test_a_server_that_returns_does_not_publish_outdated_names(site: Site, tmp_p
     assert sorted(line.split()[-1] for line in hosts.read_text().splitlines()[1:]) == ["after", "asker"]
 
 
+@pytest.mark.repetition
 def test_a_listen_address_that_appears_late_is_reported_and_then_served(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:
@@ -195,6 +198,7 @@ def test_a_listen_address_that_appears_late_is_reported_and_then_served(
         wait_until(lambda: "dns-not-answered" not in str(pair.status(0)["problems"]), PATIENCE_S, "good health", 0.3)
 
 
+@pytest.mark.repetition
 def test_answers_follow_the_address_of_an_interface(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     """The second value is as the ``init`` of version 0.7 wrote it, for an address that the server has given up."""
     settings = f'names.domain = "lan"\nnames.listen = ["0.0.0.0%{layout.CLIENT_INTERFACE}", "10.0.0.52:1053"]'
@@ -210,6 +214,7 @@ def test_answers_follow_the_address_of_an_interface(make_mesh: Callable[[int], M
         assert site.dig(client, "10.0.0.53", "-p1053", "pc.lan") == [address]
 
 
+@pytest.mark.repetition
 def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     with closing(DdhcpPair(make_mesh(2), tmp_path)) as pair, closing(NameServer("knot", ADDRESSES["BIND"])) as server:
         with Netlink() as netlink:
@@ -224,6 +229,7 @@ def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_pat
         wait_until(lambda: server.dig("pc.home.example") == [address], PATIENCE_S, "the record", 0.3)
 
 
+@pytest.mark.repetition
 def test_a_name_released_while_its_server_was_off_stays_away(site: Site, tmp_path: Path) -> None:
     (stayer, kept), (leaver, address) = site.join("stayer"), site.join("leaver")
     site.await_answers(stayer, "leaver.home.example stayer.home.example", [address, kept])

@@ -60,12 +60,14 @@ def problems(pair: DdhcpPair, server: int) -> set[str]:
     return {problem["name"] for problem in pair.status(server).get("problems", ())}
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("name", [name for name in outages.OUTAGES if name != "stays-dead"])  # that takes 15 minutes
 def test_every_client_is_served(pair: DdhcpPair, name: str) -> None:
     result = outages.OUTAGES[name](pair)
     assert result.served == result.clients
 
 
+@pytest.mark.repetition
 def test_a_survivor_starts_without_carrier_and_takes_over_on_command(pair: DdhcpPair) -> None:
     pair.has_sync_cable = True
     pair.settings += 'failover = { lead-time = 3, peer-down-after = "never" }'
@@ -89,6 +91,7 @@ def test_a_survivor_starts_without_carrier_and_takes_over_on_command(pair: Ddhcp
     assert pair.run_until(lambda: pair.status(0)["redundancy"]["leases"] == 120, TIMEOUT_S)
 
 
+@pytest.mark.repetition
 def test_a_broken_sync_cable_is_reported_as_a_partition(pair: DdhcpPair) -> None:
     pair.has_sync_cable = True
     outages.populate(pair, 4)

@@ -92,6 +92,7 @@ def relay(mesh: Mesh, sites: Sites) -> Iterator[None]:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("has_ipv6", [False, True])
 def test_a_routed_pair_needs_one_address_and_survives_a_kill(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, has_ipv6: bool
@@ -137,7 +138,7 @@ def test_a_routed_pair_needs_one_address_and_survives_a_kill(
     assert not any("Traceback" in node.read_log() for node in nodes)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_named_peer_is_missed_until_it_answers_also_on_the_same_link(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:
@@ -159,7 +160,7 @@ def test_a_named_peer_is_missed_until_it_answers_also_on_the_same_link(
         assert pair.run_until(lambda: are_partners(list(pair.lan.mesh.nodes.values()), 10), PATIENCE_S)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_virtual_link_local_address_is_never_used(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     """VRRP's fe80::1 is on one server at its start, and then moves to the other."""
     virtual = f"fe80::1/64 dev {layout.CLIENT_INTERFACE}"
@@ -184,7 +185,7 @@ def test_a_virtual_link_local_address_is_never_used(make_mesh: Callable[[int], M
         assert IPv6Address("fe80::1") not in sources
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_server_whose_link_local_address_is_taken_says_so_until_it_has_its_own(make_mesh, tmp_path):
     with closing(DdhcpPair(make_mesh(2), tmp_path, QUICK)) as pair:
         pair.start(*SERVERS)
@@ -202,7 +203,7 @@ def test_a_server_whose_link_local_address_is_taken_says_so_until_it_has_its_own
         assert pair.duplicates() == []
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     with closing(DdhcpPair(make_mesh(2), tmp_path, QUICK)) as pair:
         pair.start(*SERVERS)

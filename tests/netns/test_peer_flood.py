@@ -50,6 +50,7 @@ def are_answered(load: Load) -> bool:
     return True
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("mode", ["no key", "mixed", "strict"])
 def test_clients_keep_their_addresses_and_get_answers(isolated: None, tmp_path: Path, mode: str) -> None:
     (tmp_path / "key").write_text("a key of the swarm, for this test")

@@ -33,6 +33,7 @@ def resolved(server):
     return [each[0].address for each in dns.query.udp(query, server, TIMEOUT_S, 1053).answer]
 
 
+@pytest.mark.repetition
 def test_a_replacement_answers_dns_keeps_the_takeover_rule_and_reports_the_death_of_its_partner(site):
     switch, web = site
     attic, cellar, garage = map(switch.host, ("attic", "cellar", "garage"), (FIRST, SECOND, THIRD))

@@ -41,6 +41,7 @@ def has_dropped_a_key(host: Host) -> bool:
     return "swarm.drop.unknown-key" in host.run("ddhcpctl -s").stdout
 
 
+@pytest.mark.repetition
 def test_an_interrupted_rotation_drops_nothing_and_revokes_the_old_secrets(switch: Switch) -> None:
     first, second = pair = switch.host("attic", FIRST), switch.host("cellar", SECOND)
     old = first.json("ddhcp init")

@@ -28,7 +28,7 @@ def first_lease(directory: Path) -> tuple[str, int]:
         return host.run("ip -brief link show eth0").stdout.split()[2], client.address
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_only_the_same_seed_gives_the_same_server(isolated, tmp_path, monkeypatch) -> None:
     first = first_lease(tmp_path / "first")
     assert first_lease(tmp_path / "again") == first

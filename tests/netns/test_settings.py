@@ -88,7 +88,7 @@ def test_a_reload_applies_reloadable_settings_and_reports_the_rest(
     assert node.running
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_client_interfaces_can_be_changed_by_a_reload(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(1)
     path = tmp_path / "ddhcp.toml"
@@ -104,7 +104,7 @@ def test_client_interfaces_can_be_changed_by_a_reload(make_mesh: Callable[[int],
     assert api(node, "status")["client_interfaces"] == []
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_disabled_ipv6_is_reported_and_the_daemon_recovers(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     switch = Path("/proc/sys/net/ipv6/conf/server0/disable_ipv6")
@@ -182,7 +182,7 @@ def test_a_hook_of_an_unprivileged_daemon_has_no_capabilities(make_mesh: Callabl
     assert int(seen["CapEff"], 16) == int(seen["CapPrm"], 16) == 0
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_http_and_the_hosts_file_work_after_dropping_privileges(make_mesh: Callable[[int], Mesh]) -> None:
     """Python may be installed in root's home, which the user cannot read."""
     mesh = make_mesh(1)
@@ -215,7 +215,7 @@ def _text(path: Path) -> str:
     return path.read_text() if path.exists() else ""
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [

@@ -112,6 +112,7 @@ def serves_vlan(host: Host) -> bool:
     return "vlan0" in host.json("ddhcpctl status")["client_interfaces"]
 
 
+@pytest.mark.repetition
 def test_servers_serve_each_subnet_in_which_they_have_an_address(switch: Switch, other_site: Switch) -> None:
     first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
     foreign = other_site.host("router", "192.168.2.9")
@@ -148,6 +149,7 @@ def mac_of(host: Host, interface: str) -> str:
     return json.loads(host.run(f"ip -json link show {interface}").stdout)[0]["address"]
 
 
+@pytest.mark.repetition
 def test_several_interfaces_later_switches_and_a_purge(switch: Switch, other_site: Switch) -> None:
     host = switch.host("attic", FIRST)
     other_site.add_interface(host, "vlan0", "192.168.2.2")
@@ -190,6 +192,7 @@ def test_several_interfaces_later_switches_and_a_purge(switch: Switch, other_sit
     check_service(2)
 
 
+@pytest.mark.repetition
 def test_a_server_joins_from_another_network(switch: Switch, other_site: Switch) -> None:
     first, second = switch.host("attic", FIRST), other_site.host("branch", "192.168.2.2")
     command = first.json("ddhcp init")["join_command"]
@@ -205,6 +208,7 @@ def test_a_server_joins_from_another_network(switch: Switch, other_site: Switch)
     assert {each.option(c.OPT_DNS) for each in far} == {"9.9.9.9"}
 
 
+@pytest.mark.repetition
 def test_a_joining_or_restored_server_serves_nothing_before_it_has_the_policy(switch: Switch) -> None:
     first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
     printer, *others = clients(4)
@@ -240,6 +244,7 @@ def test_a_joining_or_restored_server_serves_nothing_before_it_has_the_policy(sw
     assert hosts_of(others) <= set(range(40, 50))
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("earlier", ["running", "stopped", "file"])
 def test_init_takes_over_from_an_earlier_daemon(switch: Switch, earlier: str) -> None:
     host = switch.host("attic", FIRST)
@@ -274,6 +279,7 @@ def test_init_takes_over_from_an_earlier_daemon(switch: Switch, earlier: str) ->
     assert "/var/lib/ddhcp/lan/leases.sqlite has leases" in host.run(f"ddhcp -d {flags}").stderr
 
 
+@pytest.mark.repetition
 def test_questions_another_server_and_a_failed_start(switch: Switch) -> None:
     router, host = switch.host("router", "192.168.1.9"), switch.host("attic", FIRST)
     router.run("dnsmasq --conf-file=/dev/null --port=0 --leasefile-ro --dhcp-range=192.168.1.50,192.168.1.60")
@@ -312,6 +318,7 @@ def test_questions_another_server_and_a_failed_start(switch: Switch) -> None:
     assert (client.option(c.OPT_ROUTER), client.option(c.OPT_DNS)) == (ROUTER, "9.9.9.9")
 
 
+@pytest.mark.repetition
 def test_the_advice_of_key_generate_keeps_a_running_pair_together(switch: Switch) -> None:
     pair = first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
     file = "/etc/ddhcp/lan.toml"
@@ -350,6 +357,7 @@ def test_the_advice_of_key_generate_keeps_a_running_pair_together(switch: Switch
     assert not any(map(has_lost_lease, leased))
 
 
+@pytest.mark.repetition
 def test_a_later_run_adds_the_dashboard_under_the_servers_name(switch: Switch) -> None:
     host = switch.host("attic", FIRST)
     host.run("mkdir /run/bare; cat > /run/bare/sitecustomize.py", given="import sys; sys.modules['uvicorn'] = None")
@@ -363,6 +371,7 @@ def test_a_later_run_adds_the_dashboard_under_the_servers_name(switch: Switch) -
         assert json.load(response)["may_change"]
 
 
+@pytest.mark.repetition
 def test_the_survivor_of_a_pair_on_a_direct_cable_prints_how_to_add_a_replacement(switch: Switch) -> None:
     first, second = switch.host("attic", FIRST), switch.host("cellar", SECOND)
     run(

@@ -61,6 +61,7 @@ def test_each_gateway_names_itself_in_each_subnet_also_after_an_import(switch: S
     assert told(guests, 1) == ("192.168.2.3", "192.168.2.3")
 
 
+@pytest.mark.repetition
 def test_a_joiner_that_does_not_route_keeps_the_common_router(switch: Switch) -> None:
     first, second = gateway(switch, "attic", FIRST), switch.host("cellar", SECOND)
     joined = second.json(first.json("ddhcp init")["join_command"])
@@ -71,6 +72,7 @@ def test_a_joiner_that_does_not_route_keeps_the_common_router(switch: Switch) ->
     assert told(switch, 1) == (ROUTER, FIRST)
 
 
+@pytest.mark.repetition
 def test_the_firmware_file_lets_a_shared_dns_server_through(switch: Switch, tmp_path: Path) -> None:
     with closing(Switch(tmp_path, "air", "192.168.2.1")) as air:
         nodes = [air.host("attic", "192.168.2.2"), air.host("cellar", "192.168.2.3")]

@@ -84,6 +84,7 @@ def test_so_it_is_after_an_upgrade_from_a_set_up_that_stored_nothing(router: Hos
     assert_online_after_power_cut(router, phone, list(START))
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("release", [None, "0.9.0"], ids=["gains a VPN", "does not know this-server"])
 def test_a_partner_goes_on_naming_the_router(switch: Switch, router: Host, tmp_path: Path, release: str | None) -> None:
     nas = switch.host("cellar", SECOND)

@@ -52,6 +52,7 @@ def test_what_cannot_work_is_refused(switch: Switch) -> None:
     assert "like a mesh node" in refusal(host, "ddhcp init -c anygw -i br-client --range 10.9.0.1-10.9.0.9")
 
 
+@pytest.mark.repetition
 def test_the_rest_gets_a_warning_and_check_finds_later_faults(switch: Switch) -> None:
     first, second = node(switch, "attic", FIRST), node(switch, "cellar", SECOND)
     made = first.json(f"{RESOLVER}; {INIT}")

@@ -36,6 +36,7 @@ def counter(mesh: Mesh, realm: int, name: str) -> int:
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("has_key", [False, True], ids=["no key", "key"])
 def test_a_client_keeps_its_address_when_its_owner_is_killed(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, has_key: bool
@@ -59,7 +60,7 @@ def test_a_client_keeps_its_address_when_its_owner_is_killed(
     assert counter(mesh, 1, "swarm.renewals_from_replica") >= 1
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_restarted_node_does_not_claim_the_share_of_an_unreachable_peer(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:
@@ -90,7 +91,7 @@ def test_a_restarted_node_does_not_claim_the_share_of_an_unreachable_peer(
     wait_until(lambda: len(mesh.nodes[0].blocks()) == 4, PATIENCE_S, "all blocks, once the other consents")
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_client_that_forgot_its_address_gets_it_in_another_realm(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(3)
     for realm in range(3):

@@ -82,6 +82,7 @@ def swarm(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Swarm:
     return Swarm(make_mesh(3), tmp_path)
 
 
+@pytest.mark.repetition
 def test_routine_tasks_work_while_a_node_is_down(swarm: Swarm) -> None:
     mesh, ctl = swarm.mesh, swarm.ctl
     swarm.start(0, 1, 2)
@@ -133,6 +134,7 @@ def test_routine_tasks_work_while_a_node_is_down(swarm: Swarm) -> None:
     swarm.kill(0, 1, 2)
 
 
+@pytest.mark.repetition
 def test_ten_thousand_reservations_reach_every_node(swarm: Swarm) -> None:
     swarm.start(0, 1)
     swarm.ctl(1, "config", "set", "network=10.0.0.0/16")

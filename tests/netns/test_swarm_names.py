@@ -97,6 +97,7 @@ def test_records_outlive_the_granting_node_but_not_the_lease(lan: Lan, server: N
     eventually(lambda: not server.dig(*question, "laptop.home.example", "DHCID"), "removal on expiry")
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("server", ["knot"], indirect=True)
 def test_no_update_is_lost_in_an_outage_and_a_crash(lan: Lan, server: NameServer, tmp_path: Path) -> None:
     mesh = lan.mesh
@@ -131,6 +132,7 @@ class FqdnClient(DhcpClient):
         super().handle(message, source_mac, now)
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("server", ["knot"], indirect=True)
 def test_option_81_flags_are_answered_and_honoured(lan: Lan, server: NameServer, tmp_path: Path) -> None:
     nodes = [start(lan, realm, server, tmp_path) for realm in range(2)]
@@ -145,6 +147,7 @@ def test_option_81_flags_are_answered_and_honoured(lan: Lan, server: NameServer,
     assert answers == [[], ["pc0.home.example."], [dotted(clients[2].address), "pc1.home.example."]]
 
 
+@pytest.mark.repetition
 def test_hosts_files_agree_without_replicas_and_after_roaming(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(3)
 
@@ -172,6 +175,7 @@ def test_hosts_files_agree_without_replicas_and_after_roaming(make_mesh: Callabl
     eventually(lambda: has(1, {namesake, tv}) and has(2, {namesake, tv}), "the next holder")
 
 
+@pytest.mark.repetition
 def test_the_unbound_recipe_starts_without_the_file_and_then_reads_it(isolated: None, tmp_path: Path) -> None:
     page = (Path(__file__).parents[2] / "docs/how-to/names.md").read_text()
     recipe = re.findall(r"## unbound.*?```yaml\n(.*?)```", page, re.DOTALL)[0].replace(

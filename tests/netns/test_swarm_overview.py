@@ -95,6 +95,7 @@ def pages(deployment: Deployment) -> Iterator[list[Page]]:
         yield [desktop, phone]
 
 
+@pytest.mark.repetition
 def test_any_dashboard_shows_every_client_and_its_node(deployment: Deployment, pages: list[Page]) -> None:
     client = deployment.crowds[0].clients[bytes((0xB8, 0x27, 0xEB, 0, 0, 5))]
     address = dotted(client.address)
@@ -136,6 +137,7 @@ def reserve_without_a_key(deployment: Deployment, page: Page, address: str) -> N
         wait_until(lambda: is_known(number), PATIENCE_S, f"the reservation at {NAMES[number]}")  # noqa: B023
 
 
+@pytest.mark.repetition
 def test_a_reservation_reaches_a_node_that_was_down(deployment: Deployment) -> None:
     blocks = {client.address // 8 for each in deployment.crowds for client in each.clients.values()}  # in use by chance
     printer = "B8:27:EB:00:00:63"

@@ -28,6 +28,7 @@ while True:
 """
 
 
+@pytest.mark.repetition
 def test_a_device_roams_between_nodes_that_were_set_up_through_a_tunnel(switch, tmp_path):
     with closing(Switch(tmp_path, "wan", "192.168.2.1")) as wan, closing(Switch(tmp_path, "far", "192.168.3.1")) as far:
         attic, cellar = wan.host("attic", "192.168.2.2"), wan.host("cellar", "192.168.2.3")

@@ -132,7 +132,7 @@ def test_leases_survive_a_crash_of_both_servers(lan: Lan, tmp_path: Path) -> Non
     assert not lost(clients)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_leases_survive_a_rolling_pool_change(lan: Lan, tmp_path: Path) -> None:
     stores = [("--store", str(tmp_path / f"{realm}.sqlite")) for realm in (0, 1)]
     for realm in (0, 1):
@@ -180,7 +180,7 @@ class RapidCommitClient(DhcpClient):
         super().handle(message, source_mac, now)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Path) -> None:
     """Includes clients that select the deferring server, use rapid commit or have a reservation."""
     path = tmp_path / "ddhcp.toml"
@@ -209,7 +209,7 @@ def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Pa
     assert not lost(all_clients)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_leases_imported_on_one_server_are_honoured_by_both(lan: Lan, tmp_path: Path) -> None:
     clients = new_clients(60)
     old = {client.mac: f"10.0.1.{number}" for number, client in enumerate(clients, 10)}
@@ -225,7 +225,7 @@ def test_leases_imported_on_one_server_are_honoured_by_both(lan: Lan, tmp_path: 
     assert addresses(list(lan.crowd.clients.values())).items() >= old.items()
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_both_servers_log_an_option_mismatch(lan: Lan) -> None:
     lan.start(0, *QUICK, "-o", "router=10.0.0.1")
     lan.start(1, *QUICK, "-o", "router=10.0.0.9")  # if each named itself, the servers would be gateways

@@ -75,6 +75,7 @@ def test_clients_of_two_sites_keep_their_addresses_during_an_etcd_outage(sites: 
     assert lost == []
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("sites", ["fd09:0"], indirect=True)
 def test_a_node_that_stops_hands_its_blocks_to_another_site(sites: Sites) -> None:
     mesh = sites.mesh
@@ -90,6 +91,7 @@ def test_a_node_that_stops_hands_its_blocks_to_another_site(sites: Sites) -> Non
     assert mesh.wait_for_event(client, GRANTED, PATIENCE_S, since=seen).address == before
 
 
+@pytest.mark.repetition
 def test_a_site_with_its_own_subnet_serves_after_a_restart_and_while_cut_off(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:

@@ -79,6 +79,7 @@ def join(mesh: Mesh, vlans: list[int]) -> dict[int, str]:
     return bound
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("dead", [0, 1])
 def test_either_server_alone_serves_all_subnets(site: Mesh, tmp_path: Path, dead: int) -> None:
     file, timers = tmp_path / "site.toml", "dhcp.renewal-time = 10\ndhcp.rebinding-time = 12"
@@ -113,6 +114,7 @@ def test_either_server_alone_serves_all_subnets(site: Mesh, tmp_path: Path, dead
     assert not set(newcomers.values()) & set(bound.values())
 
 
+@pytest.mark.repetition
 def test_a_relay_with_an_asymmetric_route_and_a_static_host_behind_it(site: Mesh, tmp_path: Path) -> None:
     file = tmp_path / "site.toml"
     file.write_text(f'client-interfaces = ["vlan0"]{SETTINGS}ranges = "100.64.7.50-100.64.7.50"\n')

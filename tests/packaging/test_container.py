@@ -130,6 +130,7 @@ def wait_for_log(host: Host, pattern: str = r"ddhcp: set up.*\bstarted") -> None
     wait_until(lambda: re.search(pattern, from_the_manual(host, "logs"), re.DOTALL), TIMEOUT_S, pattern, 1.0)
 
 
+@pytest.mark.repetition
 def test_variables_set_up_a_pair_that_is_rotated_corrected_and_restored(switch: Switch, pair: list[Host]) -> None:
     first, second = pair
     inside = f"{PODMAN} exec ddhcp"

@@ -146,6 +146,7 @@ def test_ddhcp_install_sets_up_the_service(installer: str, machine: Machine) -> 
     assert not machine.path(UNIT).exists()
 
 
+@pytest.mark.repetition
 def test_ddhcp_install_rejects_programs_that_the_service_cannot_read(machine: Machine) -> None:
     """The service user cannot read other users' home directories."""
     (command,) = re.findall(r"\buv tool install .*\.whl.*$", PAGE.read_text(), re.MULTILINE)

@@ -34,8 +34,8 @@ def run(*command: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.repetition
 @pytest.mark.parametrize("client", ["dhclient", "udhcpc", "dhcpcd"])
-@pytest.mark.slow
 def test_the_demo_succeeds_with_each_real_client(isolated: None, client: str) -> None:
     result = run(str(ROOT / "network-test"), "demo", "--client", client)
     assert result.returncode == 0, result.stdout + result.stderr

@@ -90,6 +90,7 @@ def test_stopping_leaves_nothing_and_works_twice(net: Network) -> None:
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("interface", ["srv0", "clt0", "clt0-up", "br-srv"])
 def test_a_deleted_interface_is_made_again(net: Network, interface: str) -> None:
     net.ensure(1)
@@ -121,6 +122,7 @@ STEPS = [
 @pytest.mark.parametrize(("owner", "step"), STEPS, ids=[name for _, name in STEPS])
 @pytest.mark.parametrize("rebuilt", [False, True], ids=["stopped", "rebuilt"])
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_setup_recovers_from_a_kill_at_any_step(
     net: Network, monkeypatch: pytest.MonkeyPatch, owner: object, step: str, after: bool, rebuilt: bool
 ) -> None:
@@ -265,7 +267,7 @@ def test_commands_from_net_init_to_net_stop(net: Network) -> None:
     assert_nothing_left()
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_node_is_stopped_by_its_realm(net: Network) -> None:
     net.ensure(2)
     assert run("srv-stop", "0").stdout == "realm 0: no node was running\n"
@@ -277,7 +279,7 @@ def test_a_node_is_stopped_by_its_realm(net: Network) -> None:
     assert net.realm(1).processes
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_each_node_gets_its_own_runtime_directory(net: Network) -> None:
     net.ensure(2)
     told = [run("srv-start", str(realm), "sh", "-c", "stat -c '%a %n' $DDHCP_RUNTIME_DIR").stdout for realm in (0, 1)]
@@ -302,6 +304,7 @@ def test_each_node_gets_its_own_runtime_directory(net: Network) -> None:
     ],
 )
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_invalid_arguments_get_a_one_line_error(
     net: Network, arguments: tuple[str, ...], status: int, message: str
 ) -> None:

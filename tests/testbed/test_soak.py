@@ -158,8 +158,8 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, cwd=ROOT / "tests", timeout=120)
 
 
+@pytest.mark.repetition
 @pytest.mark.netns
-@pytest.mark.slow
 def test_a_short_soak_finds_no_failure_and_keeps_the_logs(tmp_path: Path) -> None:
     # Timing changes the random draws. With 20 clients, about one run in 700 would have no release.
     result = run("--minutes", "0.25", "--clients", "40", "--seed", "3", "--logs", str(tmp_path / "logs"))
@@ -201,8 +201,8 @@ def test_a_pair_may_lose_a_lease_only_while_both_are_off(
     )
 
 
+@pytest.mark.repetition
 @pytest.mark.netns
-@pytest.mark.slow
 def test_a_short_outage_sequence_finds_no_failure() -> None:
     result = run("--pair", "--minutes", "0.02", "--clients", "10")
     assert result.stdout.endswith("1 outages in 0.02 minutes, seed 1\nNo failure.\n"), result.stdout + result.stderr
