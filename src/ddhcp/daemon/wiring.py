@@ -87,11 +87,11 @@ _COUNTERS = tuple(
 )
 
 
-def _examine(wanted: Examination) -> Results:
+def _examine(wanted: Examination, local: Settings) -> Results:
     """Run the network tests of ``ddhcpctl check``. This blocks, so it runs in a thread."""
     from .links.trial import examine  # lazy, for less memory
 
-    return examine(wanted)
+    return examine(wanted._replace(server_interface=local[schema.SERVER_INTERFACE]))
 
 
 def build_api(node: Node, host: Host, recent: RecentEvents, clock: Callable[[], float] = boot_time) -> Api:
@@ -188,7 +188,9 @@ class Parts:
         self.cluster.shares_leases = shares_clients
         self._addresses = OwnAddresses(lambda: self.links.client_names)
         self.cluster.evidence.addresses = self._addresses.of_machine
-        self.cluster.evidence.examine = lambda wanted: tasks.run(partial(_examine, wanted))
+        self.cluster.evidence.examine = lambda wanted: tasks.run(
+            partial(_examine, wanted, self.shared_config.effective.local)
+        )
         self.api.health.wiring = lambda: wiring_findings(self.node, self.shared_config.effective.local)
         self.watch(self._addresses.fileno(), lambda now: self._addresses.refresh())
 

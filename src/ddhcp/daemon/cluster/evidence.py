@@ -58,9 +58,9 @@ SETTLE_S: Final = 15.0  # a server that has just started, or got a subnet, is no
 # are fetched at this shorter interval.
 ASK_SOON_S: Final = 2.0
 SUBNETS_PER_S: Final = 50  # with more than 500 subnets, partners are asked less often
-TRIAL_S: Final = 3.0  # from a trial's first request to its last reply, at most
-TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
-TRIAL_REPLAY_S: Final = 10.0  # for which a repeated request gets the same result
+TRIAL_S: Final = 5.0  # from a trial's first request to its last reply, at most
+TRIAL_TIMEOUTS_S: Final = (1.0,) * 10  # a peer replies when its trial is over
+TRIAL_REPLAY_S: Final = 12.0  # for which a repeated request gets the same result
 MAX_PACKED_BYTES: Final = 1 << 19
 _LATE_NUMBERS: Final = 1024  # by which a delayed request may be behind; a restarted peer begins at a random number
 _DASHBOARD: Final = re.compile(r"https?://([0-9.]+|\[[0-9a-f:]+\]):[0-9]{1,5}/")

@@ -10,6 +10,7 @@ collect reports again, and compare them. In tables by server, ``NO_PEER`` stands
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from ipaddress import IPv4Interface
 from typing import TYPE_CHECKING, Final
 
 from ...console.phrases import MAX_NAMED, listed
@@ -114,6 +115,7 @@ class Check:
         judged = self._redundancy.judge(reports, now)
         offered = [each for trial in trials.values() for each in trial.offered]
         own = self._own_findings()
+        trials = {peer: _without_effects_of_conflicts(trial) for peer, trial in trials.items()}
         found = [
             *self._conflicts(trials),
             *own,
@@ -124,9 +126,8 @@ class Check:
         ]
         found += _silent_routers(trials)
         found += self._resolvers_on_one_server(trials, reports, judged)
-        # Look for foreign servers only if every peer has reported its addresses. Otherwise a peer could look foreign.
-        if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
-            found += _foreign_servers(self._node, reports, self._known_servers(now), self._name)
+        knows_all = all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped")
+        found += _foreign_servers(self._node, reports, self._known_servers(now), self._name, knows_all=knows_all)
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
             text = f"{listed(unchecked)} did not take part. The cause is a recent failure or an old release."
             found.append(finding("not-checked", text))
@@ -222,6 +223,13 @@ class Check:
         return list(dict.fromkeys(offer.network for offer in dependent))
 
 
+def _without_effects_of_conflicts(trial: Trial) -> Trial:
+    """Drop the failed DNS queries of a server whose address another host has too, since that host gets the answers."""
+    if not trial.conflicts:
+        return trial
+    return trial._replace(resolvers=[each for each in trial.resolvers if not each.fault])
+
+
 def _missing_routers_and_dns(offered: list[Offered]) -> Iterator[Finding]:
     """Report the subnets whose clients get no router, an unreachable router, or no DNS server."""
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_router)):
@@ -278,16 +286,29 @@ def _failing_resolvers(trials: Trials) -> Iterator[Finding]:
         )
 
 
+def _may_be_peer(node: Node, source: str) -> bool:
+    """Return whether a reply's source could be a peer's. A home router answers from a network of its own."""
+    address = read_ipv4(source)
+    if address is None:
+        return True
+    return any(address in IPv4Interface(own).network for link in node.client_links()[0] for own in link.addresses)
+
+
 def _foreign_servers(
-    node: Node, reports: Reports, known: list[str], name_of: Callable[[NodeIdentity], str]
+    node: Node, reports: Reports, known: list[str], name_of: Callable[[NodeIdentity], str], *, knows_all: bool
 ) -> Iterator[Finding]:
-    """Report the replies to trial requests that came from no server of the swarm, and from no ``known`` server."""
+    """Report the replies to trial requests that came from no server of the swarm, and from no ``known`` server.
+
+    ``knows_all``: every peer has reported its addresses. Otherwise a peer could look foreign.
+    """
     ours = [each for dated in reports.values() for each in dated.report.identifiers]
     network_by_source: dict[str, str] = {}
     for peer, dated in reports.items():
         for subnet in dated.report.subnets:
             for answer in subnet.answers:
                 if is_from(answer, ours) or is_from(answer, known):
+                    continue
+                if not knows_all and _may_be_peer(node, answer.source):
                     continue
                 source = f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source
                 network_by_source[source] = subnet.network

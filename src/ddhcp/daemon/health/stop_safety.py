@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from ...console.durations import at_most, is_endless
 from ...console.phrases import counted, listed
 from ...core import Node
 from ...core.authority.partners import NORMAL
@@ -23,17 +24,27 @@ def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement], e
     served = [each for each in judged if each.subnet.is_served and each.servers]
     if reason := next(_objections(node, view, served), ""):
         return {"safe": False, "reason": reason}
-    if not node.subnets.reach.has_partners and _without_other(served, PROVEN):
-        reason = "Other servers have all leases. Devices that reach only this server wait for its return."
-        return {"safe": True, "reason": reason}
     if not served:
         return {"safe": True, "reason": "This server has nothing to lease."}
+    if not node.subnets.reach.has_partners:
+        return {"safe": True, "reason": _cost_to_own_devices(node, served)}
     reason = "Other servers have all leases, and serve every subnet."
     if unproven := _without_other(served, PROVEN):
         reason += f" No client or check has yet shown that for {listed(unproven)}."
     if any("routers" in gateway.roles for gateway in evidence.gateways(each.subnet for each in served)):
         reason += " That holds for ddhcp only: devices use this host as their router."
     return {"safe": True, "reason": reason}
+
+
+def _cost_to_own_devices(node: Node, served: Sequence[Judgement]) -> str:
+    """Say what a stop means without a partner. It still counts as safe, since upgrades wait for that answer."""
+    keys = [each.subnet.key for each in served if each.subnet.key is not None]
+    lease_s = max(map(node.subnets.lease_time_at, keys), default=node.config.lease_time_s)
+    when = "when they reconnect" if is_endless(lease_s) else f"within {at_most(lease_s)}, as their leases end"
+    return (
+        f"But only for a restart: devices that reach only this node go offline {when}, and new ones get no address. "
+        "Other nodes have all leases."
+    )
 
 
 def _objections(node: Node, view: RedundancyView, served: Sequence[Judgement]) -> Iterator[str]:

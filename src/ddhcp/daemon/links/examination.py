@@ -24,8 +24,9 @@ class Link(NamedTuple):
 class Examination(NamedTuple):
     """The links, DNS servers and routers to test.
 
-    ``seeks_conflicts``: also look for other hosts that have this machine's addresses. This is off in a mesh, whose
-    nodes may share an address. ``partners``: the IPv4 addresses of this server's partners.
+    ``seeks_conflicts``: also look for other hosts that have this machine's addresses on these links. This is off in a
+    mesh, whose nodes may share those. ``partners``: the IPv4 addresses of this server's partners.
+    ``server_interface``: its addresses are each node's own, and are tested in a mesh too.
     """
 
     links: list[Link]
@@ -33,6 +34,7 @@ class Examination(NamedTuple):
     routers: list[Neighbour]
     seeks_conflicts: bool
     partners: tuple[int, ...] = ()
+    server_interface: str = ""
 
 
 @dataclass(slots=True)

@@ -11,6 +11,7 @@ import contextlib
 import os
 import socket
 import struct
+from collections.abc import Iterator
 from functools import partial
 from ipaddress import IPv6Address, ip_address
 from typing import Final
@@ -23,13 +24,14 @@ from .arp_probe import own_address_near, parse_sender, probe_frame
 from .examination import Examination, Link, Neighbour, Results
 from .gateway import steers_dhcp
 from .interfaces import Interface, get_interface
-from .other_servers import Probe, Sender, ask_servers, note_sender
+from .other_servers import DISCOVER_WAIT_S, DISCOVERS, Probe, Sender, ask_servers, note_sender
 from .questions import Questions
 from .resolvers import OUTSIDE_NAME, Query, fault
 
 ATTEMPTS: Final = 3
 REPEAT_S: Final = 0.5
 ARP_REPEAT_S: Final = 0.2
+OFFER_WAIT_S: Final = DISCOVERS * DISCOVER_WAIT_S  # as long as the set-up waits for a server that pings first
 DNS_WAIT_S: Final = 2.0  # a resolver with a cold cache takes longer than a DHCP server
 MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
@@ -46,7 +48,7 @@ _ALL_DHCP6_SERVERS: Final = IPv6Address("ff02::1:2").packed  # RFC 8415 7.1
 
 
 def examine(wanted: Examination) -> Results:
-    """Send the trial requests and collect the replies. Blocks for less than three seconds."""
+    """Send the trial requests and collect the replies. Blocks for less than five seconds."""
     macs = _partners_beyond_broadcasts(wanted)
     results = Results({}, {})
     with contextlib.closing(Questions()) as questions:
@@ -60,6 +62,7 @@ def examine(wanted: Examination) -> Results:
         results.began_at = boot_time()
         questions.ask(ATTEMPTS, REPEAT_S)
         questions.receive(results.began_at + DNS_WAIT_S, lambda: _SILENT in results.resolvers.values())
+        questions.receive(results.began_at + OFFER_WAIT_S, lambda: any(not link.is_ipv6 for link in results.answers))
     return results
 
 
@@ -180,14 +183,22 @@ def _ask_neighbours(wanted: Examination, results: Results, questions: Questions)
         results.routers[name, router] = is_this_machine
         if not is_this_machine:  # a request for one's own address would be an ARP announcement
             ask(interface, address, sender)
-    if not wanted.seeks_conflicts:
-        return
-    for link in wanted.links[:MAX_LINKS]:
-        interface = None if link.is_ipv6 else get_interface(link.name)
-        if interface is not None and interface.mac:
-            for address in _addresses(interface)[:MAX_OWN_ADDRESSES]:
-                probed.add((interface.name, dotted(address)))
-                ask(interface, address, sender=0)
+    for interface, addresses in _unshared_addresses(wanted):
+        for address in addresses[:MAX_OWN_ADDRESSES] if interface.mac else ():
+            probed.add((interface.name, dotted(address)))
+            ask(interface, address, sender=0)
+
+
+def _unshared_addresses(wanted: Examination) -> Iterator[tuple[Interface, list[int]]]:
+    """Yield this machine's interfaces, each with the addresses that no other host may have."""
+    names = [link.name for link in wanted.links[:MAX_LINKS] if not link.is_ipv6]
+    clients = [(interface, _addresses(interface)) for interface in filter(None, map(get_interface, names))]
+    if wanted.seeks_conflicts:
+        yield from clients
+    if wanted.server_interface and (server := get_interface(wanted.server_interface)):
+        common = {address for _, addresses in clients for address in addresses}
+        common.update(int(ip_address(router)) for _, router in wanted.routers)
+        yield server, [address for address in _addresses(server) if address not in common]
 
 
 def _addresses(interface: Interface) -> list[int]:
