@@ -11,6 +11,7 @@ from ddhcp.daemon.core_config import network_warnings, node_config, pool_network
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.daemon.shared_config import edits, entries
 from ddhcp.settings import Settings, combine, dhcp, parse
+from ddhcp.settings.config_warnings import config_warnings
 from ddhcp.settings.options import parse_option
 from ddhcp.settings.render import to_toml_value
 
@@ -58,3 +59,33 @@ def test_a_shared_subnet_cannot_have_the_word_since_an_older_partner_would_not_s
 def test_nor_can_a_class_or_another_option(key):
     with pytest.raises(StartError, match="this-server"):
         parse(f'{key} = "this-server"'.encode(), "lan.toml")
+
+
+def warnings(text):
+    return [str(each) for each in config_warnings(combine(parse(text.encode(), "lan.toml"), Settings()))]
+
+
+@pytest.mark.parametrize("table", ["", '[[class]]\nname = "a"\n'])
+@pytest.mark.parametrize(
+    "line",
+    [
+        'options.66 = "this-server"',
+        'options.sip-servers = "this-server"',
+        'options.252 = "http://this-server:8080/wpad.dat"',
+        'options6.ntp-servers = "this-server"',
+        'options6.boot-url = "tftp://this-server/boot.efi"',
+        'server-name = "this-server"',
+        'boot-file = "http://this-server/menu.ipxe"',
+    ],
+)
+def test_where_the_word_passes_as_text_it_loads_with_a_warning(table, line):
+    text = (table or ("" if line.startswith("options") else "dhcp.")) + line
+    (warning,) = warnings(text)
+    assert "this-server" in warning
+    assert not warnings(text.replace("this-server", "not-this-server"))
+
+
+@pytest.mark.parametrize("key", ["options.dns-servers", "options6.dns-servers"])
+def test_the_ipv6_form_of_the_word_draws_no_warning(key):
+    assert not warnings(f'{key} = "::"')
+    assert warnings(f'{key} = "::1"')

@@ -6,6 +6,7 @@ is one ``[[reservation]]``, ``[[class]]`` or ``[[subnet]]``.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
@@ -13,6 +14,7 @@ from ..core.clients.subnets.boot_server import needs_boot_server
 from ..core.definitions.profile import literal_address
 from ..dhcp.constants import OPT_DNS, OPT_TFTP_SERVER
 from . import dhcp, names
+from .addresses import THIS_SERVER_WORD
 from .families import is_inside
 from .options import IPV6_PART, Ambiguous
 from .options6 import DNS_SERVERS
@@ -26,6 +28,8 @@ SHORT_LEASE_S = 60  # a client retries a renewal no sooner (RFC 2131 4.4.5), so 
 OPT_IEN116_NAME_SERVERS = 5
 OPT_SIP_SERVERS = 120
 _IEN116_WARNING = "name-servers (5) is the obsolete IEN 116 service; for DNS use dns-servers (6)"
+_THIS_SERVER = re.compile(rf"(?<![a-z-]){THIS_SERVER_WORD}(?![a-z.-])".encode(), re.IGNORECASE)  # not in a longer name
+_THIS_SERVER6 = IPv6Address("::")
 
 
 def config_warnings(settings: Settings) -> list[Problem]:
@@ -34,6 +38,7 @@ def config_warnings(settings: Settings) -> list[Problem]:
         Problem(_IEN116_WARNING, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options
     ]
     warnings += _doubtful_values(settings)
+    warnings += _unreplaced_words(settings)
     warnings += names.warnings(settings)
     warnings += _empty_ranges(settings)
     warnings += _overruled_ranges(settings)
@@ -53,11 +58,7 @@ def _doubtful_values(settings: Settings) -> Iterator[Problem]:
         if options.get(OPT_SIP_SERVERS, b"")[:1] > b"\1":  # the first byte must be 0 for names, or 1 for addresses
             reason = "sip-servers (120) lacks the encoding byte of RFC 3361; write the addresses or names alone"
             yield Problem(reason, place)
-    tables.append((dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6]))
-    for entries in dhcp.ENTRIES:
-        having = settings.having(entries, dhcp.OWN_OPTIONS6)
-        tables += [((*entry.place, dhcp.OWN_OPTIONS6.name), entry.get(dhcp.OWN_OPTIONS6)) for entry in having]
-    for place, options in tables:
+    for place, options in (*tables, *_options6(settings)):
         for code, value in options.items():
             if isinstance(value, Ambiguous):
                 yield Problem(
@@ -65,6 +66,25 @@ def _doubtful_values(settings: Settings) -> Iterator[Problem]:
                     "number such as a VLAN, replace hex: by text:, uint8:, uint16: or uint32:, as the device expects",
                     place,
                 )
+
+
+def _unreplaced_words(settings: Settings) -> Iterator[Problem]:
+    """Warn of "this-server" in values that take names or text. Those that take addresses refuse the word."""
+    reason = (
+        f'clients get "{THIS_SERVER_WORD}" as plain text, since only the global routers and dns-servers replace it; '
+        "write the server's address"
+    )
+    for place, options in (*_options(settings), *_options6(settings)):
+        for code, value in options.items():
+            if _THIS_SERVER.search(value):
+                yield Problem(f"in option {code}, {reason}", place)
+    for setting in (dhcp.SERVER_NAME, dhcp.BOOT_FILE):
+        texts: list[tuple[Place, str | None]] = [(("dhcp",), settings[setting.within("dhcp")])]
+        for entries in dhcp.ENTRIES:
+            texts += [(entry.place, entry.get(setting)) for entry in settings.having(entries, setting)]
+        for place, text in texts:
+            if text and _THIS_SERVER.search(text.encode()):
+                yield Problem(reason, (*place, setting.name))
 
 
 def _empty_ranges(settings: Settings) -> Iterator[Problem]:
@@ -99,19 +119,14 @@ def is_unreachable(address: IPv4Address | IPv6Address) -> bool:
 
 def _unreachable_resolvers(settings: Settings) -> Iterator[Problem]:
     """Warn of DNS servers at an address that no client can reach, such as 127.0.0.1."""
-    in_dhcp6 = [
-        (entry.place, entry.get(dhcp.OWN_OPTIONS6))
-        for entries in dhcp.ENTRIES
-        for entry in settings.having(entries, dhcp.OWN_OPTIONS6)
-    ]
-    in_dhcp6.append((dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6]))
+    in_dhcp6 = list(_options6(settings))
     in_both = [(place, options) for place, options in _options(settings) if options]
     # Where DNS servers can be: the option tables, the code in those tables, and the bytes per address.
     for tables, code, size in ((in_both, OPT_DNS, 4), (in_both, IPV6_PART + OPT_DNS, 16), (in_dhcp6, DNS_SERVERS, 16)):
         for place, options in tables:
             value = options.get(code, b"")
             servers = (ip_address(value[at : at + size]) for at in range(0, len(value) - size + 1, size))
-            for server in filter(is_unreachable, servers):
+            for server in (each for each in servers if is_unreachable(each) and each != _THIS_SERVER6):
                 yield Problem(f"clients cannot reach a DNS server at {server}; give its address in the network", place)
 
 
@@ -169,6 +184,14 @@ def _options(settings: Settings) -> Iterator[tuple[Place, Mapping[int, bytes]]]:
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
             yield (*entry.place, dhcp.OWN_OPTIONS.name), entry.get(dhcp.OWN_OPTIONS)
+
+
+def _options6(settings: Settings) -> Iterator[tuple[Place, Mapping[int, bytes]]]:
+    """Like :func:`_options`, for the tables ``options6``."""
+    yield dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6]
+    for entries in dhcp.ENTRIES:
+        for entry in settings.having(entries, dhcp.OWN_OPTIONS6):
+            yield (*entry.place, dhcp.OWN_OPTIONS6.name), entry.get(dhcp.OWN_OPTIONS6)
 
 
 def _numeric_settings(settings: Settings) -> Iterator[tuple[Setting[object], Place, int]]:
