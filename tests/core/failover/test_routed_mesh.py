@@ -127,6 +127,10 @@ def test_a_new_neighbour_on_the_link_needs_no_room(full_mesh):
     last = mesh.join()
     mesh.live(20)
     assert mesh.keeps_address(1, last)
+    mesh.links.clear()  # a node that was admitted is reached by its route too
+    mesh.live(300)
+    assert not findings(mesh, last)
+    assert mesh.keeps_address(0, last)
 
 
 @pytest.mark.interpreted

@@ -100,7 +100,7 @@ class PeerDispatcher(Component):
         messages = context.authenticator.incoming(data, source, is_multicast, now, locator, event.waited_s)
         for message, is_for_all in messages:
             if source != locator or transport.routes:
-                if transport.is_routed(locator) and not self._components.roster.admits(source, locator, now):
+                if not self._components.roster.admits(source, locator, now):
                     context.count("swarm.drop.too-many-routed")
                     if is_for_all:  # a refusal is a unicast, so two full nodes do not answer each other for ever
                         self._components.roster.refuse(source, locator)

@@ -174,7 +174,8 @@ class ExtensionDispatcher:
     def _on_trusted(self, address: NodeIdentity, locator: bytes, has_hello: bool, now: float) -> None:
         """Ask a newly authenticated peer to identify itself (HELLO), unless that message has been buffered."""
         known = self._components.peers.get(address)
-        self._components.identity.on_heard(address, ZERO_ID if known is None else known.node_id, locator, now)
+        if self._components.roster.admits(address, locator, now):
+            self._components.identity.on_heard(address, ZERO_ID if known is None else known.node_id, locator, now)
         if not has_hello:
             self._components.discovery.probe(address)
         self._components.configuration_delay.on_authenticated(now)

@@ -154,20 +154,20 @@ class RosterExchange(Component):
             self._introduce_at = [now + delay_s for delay_s in REPEATS_S]
 
     def admits(self, node: NodeIdentity, locator: bytes, now: float) -> bool:
-        """Return whether there is room for a peer at a routed address. Peers that are long gone make room."""
+        """Return whether there is room for a peer at an address. Routed peers that are long gone make room."""
         transport = self._context.transport
-        if node in transport.routes:
+        if node in transport.routes or not transport.is_routed(locator):
             return True
         sender = self._peers.get(node)
         if sender is not None and Peers.is_alive(sender, now):  # it is heard on the link
             return True
-        if len({locator, *transport.routed_addresses()}) <= MAX_ROUTED:
+        if transport.has_room_for(locator):
             return True
         for other in list(transport.routes):
             peer = self._peers.get(other)
             if peer is None or not (peer.is_pinned or self._peers.is_active(peer, now)):
                 transport.forget(other)
-        return len({locator, *transport.routed_addresses()}) <= MAX_ROUTED
+        return transport.has_room_for(locator)
 
     def refuse(self, node: NodeIdentity, locator: bytes) -> None:
         """Tell a node that there is no room for it."""

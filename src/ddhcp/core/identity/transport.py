@@ -132,7 +132,7 @@ class Transport:
             route.node_id = node_id
             return False
         is_routed = self.is_routed(locator)
-        if route is None and (len(self.routes) >= MAX_PEERS or (is_routed and self._exceeds_limit(locator))):
+        if route is None and len(self.routes) >= MAX_PEERS:
             return False
         # A peer on the link is also heard by a route.
         if is_routed and route is not None and not self.is_routed(route.locator):
@@ -151,8 +151,9 @@ class Transport:
         self.node_at[locator] = node
         return True
 
-    def _exceeds_limit(self, locator: bytes) -> bool:
-        return len({locator, *map(self.locator, self.routed())}) > MAX_ROUTED
+    def has_room_for(self, locator: bytes) -> bool:
+        """Return whether a further peer at this routed address stays within the limits."""
+        return len(self.routes) < MAX_PEERS and len({locator, *self.routed_addresses()}) <= MAX_ROUTED
 
     def forget(self, node: NodeIdentity) -> None:
         """Delete what is known about a peer's addresses."""
