@@ -14,7 +14,6 @@ from ddhcp.control_protocol.protocol import (
     Request,
     default_socket_path,
     lease_time_request,
-    parse_option_code,
     parse_option_spec,
     parse_request,
     request_is_complete,
@@ -158,12 +157,6 @@ class TestOptionSpec:
             return
         assert 1 <= code <= 254
         assert len(payload) <= 255
-
-    def test_codes_alone(self) -> None:
-        assert parse_option_code("6") == 6
-        for text in ("0", "255", "six", ""):
-            with pytest.raises(ValueError, match="option code"):
-                parse_option_code(text)
 
 
 def test_the_lease_time_is_option_51_in_network_order() -> None:

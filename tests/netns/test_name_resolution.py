@@ -16,12 +16,12 @@ from ddhcp.core.pool import dotted
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
-from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
 from support.name_servers import PATIENCE_S, NameServer, is_serving
 from support.testbed.mesh import GRANTED, Mesh
 from support.testbed.pair import SERVERS, DdhcpPair
+from support.testbed.rewiring import Rewiring
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
@@ -111,7 +111,7 @@ class Site:
 @pytest.fixture
 def site(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[Site]:
     with closing(DdhcpPair(make_mesh(2), tmp_path)) as pair:
-        with Netlink() as netlink:
+        with Rewiring() as netlink:
             for address in ADDRESSES.values():
                 netlink.add_address(netlink.links()[layout.realm_bridge(0)].index, address, layout.PREFIX_LEN)
         site = Site(pair)
@@ -190,7 +190,7 @@ def test_a_listen_address_that_appears_late_is_reported_and_then_served(
         client, address = site.join("pc")
         assert "no interface has 10.0.0.53" in site.mesh.nodes[0].read_log()
         assert "dns-not-answered" in str(pair.status(0)["problems"])
-        with Netlink(site.mesh.network.require_realm(0)) as netlink:
+        with Rewiring(site.mesh.network.require_realm(0)) as netlink:
             netlink.add_address(netlink.links()[layout.CLIENT_INTERFACE].index, "10.0.0.53", layout.PREFIX_LEN)
         wait_until(lambda: site.dig(client, "10.0.0.53", "pc.lan") == [address], PATIENCE_S, "the answer", 0.3)
         assert address not in site.dig(client, pair.lan.addresses[0], "pc.lan")
@@ -206,7 +206,7 @@ def test_answers_follow_the_address_of_an_interface(make_mesh: Callable[[int], M
         pair.start(0)
         site = Site(pair)
         client, address = site.join("pc")
-        with Netlink(site.mesh.network.require_realm(0)) as netlink:
+        with Rewiring(site.mesh.network.require_realm(0)) as netlink:
             index = netlink.links()[layout.CLIENT_INTERFACE].index
             netlink.remove_addresses(index)
             netlink.add_address(index, "10.0.0.53", layout.PREFIX_LEN)
@@ -217,7 +217,7 @@ def test_answers_follow_the_address_of_an_interface(make_mesh: Callable[[int], M
 @pytest.mark.repetition
 def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     with closing(DdhcpPair(make_mesh(2), tmp_path)) as pair, closing(NameServer("knot", ADDRESSES["BIND"])) as server:
-        with Netlink() as netlink:
+        with Rewiring() as netlink:
             netlink.add_address(netlink.links()[layout.realm_bridge(0)].index, server.address, layout.PREFIX_LEN)
         server.start()
         pair.settings = f'ddns.key-file = "{server.key_file}"'

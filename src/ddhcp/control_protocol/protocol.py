@@ -133,11 +133,6 @@ def parse_option_spec(spec: str) -> tuple[int, bytes]:
     return code, payload
 
 
-def parse_option_code(text: str) -> int:
-    """Read an option code (decimal, 1-254). Raises :class:`ValueError` with a one-line reason."""
-    return _option_code(_decimal(text, "option code", 255))
-
-
 def lease_time_request(seconds: int) -> Request:
     """Build the control request that sets the lease time (DHCP option 51). Raises :class:`ValueError`."""
     if not 1 <= seconds <= MAX_LEASE_TIME_S:

@@ -363,14 +363,12 @@ CLASS_RANGES: Setting[_Ranges] = Setting(
     "none",
 )  # fmt: skip
 CLASS_NAME = Setting("name", Text("a name"), "", "Name of the client class")
+CRITERIA = (VENDOR_CLASS, USER_CLASS, MAC_PREFIX, CIRCUIT_ID, REMOTE_ID, CLASS_SENDS, ANY_OF, ALL_OF, NONE_OF)
 CLASS = Entries(
     "class",
     "A client class. All given criteria must match; a list matches if any of its values does. "
     "Without criteria, it has only the hosts whose reservations name it.",
-    (
-        CLASS_NAME, VENDOR_CLASS, USER_CLASS, MAC_PREFIX, CIRCUIT_ID, REMOTE_ID, CLASS_SENDS, ANY_OF, ALL_OF, NONE_OF,
-        CLASS_RANGES, IN_SUBNETS, DENIED, OWN_OPTIONS, OWN_OPTIONS6,
-    ),
+    (CLASS_NAME, *CRITERIA, CLASS_RANGES, IN_SUBNETS, DENIED, OWN_OPTIONS, OWN_OPTIONS6),
     MAX_CLASSES, PROFILE, reloadable=True, required=("name",), example={"name": "phones", "vendor-class": "yealink"},
 )  # fmt: skip
 

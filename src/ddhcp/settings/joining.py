@@ -22,11 +22,19 @@ def is_mesh_node(local: Settings) -> bool:
 
 
 def is_joining(local: Settings) -> bool:
-    """Return whether ``ddhcp join`` has not finished on a failover partner, as an empty file beside its own shows."""
-    if not local.file or is_mesh_node(local):
-        return False
+    """Return whether ``ddhcp join`` has not finished on a failover partner."""
+    return bool(local.file) and not is_mesh_node(local) and has_unfinished_join(Path(local.file))
+
+
+def unfinished_file(config: Path) -> Path:
+    """Return the file that exists until a set-up is complete, with any shared configuration still to be applied."""
+    return config.with_suffix(".unfinished")
+
+
+def has_unfinished_join(config: Path) -> bool:
+    """Return whether that file is empty: a joining server gets the shared configuration from the others."""
     try:
-        return Path(local.file).with_suffix(".unfinished").stat().st_size == 0
+        return unfinished_file(config).stat().st_size == 0
     except OSError:
         return False
 

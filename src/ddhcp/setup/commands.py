@@ -31,6 +31,7 @@ from ..ctl.connection import CtlError
 from ..ctl.daemon_client import Object
 from ..daemon.alerts.destinations import Destination
 from ..settings import load, schema
+from ..settings.joining import has_unfinished_join
 from . import notify, summary
 from .arguments import build_parser, server_and_token
 from .backup import back_up
@@ -189,10 +190,10 @@ class _Setup:
         if not instance.unfinished.exists():
             # The set-up always switches this setting on. A file without it has another origin, and gets converted.
             return instance.config.exists() and load(instance.config)[schema.WAIT_FOR_POLICY]
-        # A join that timed out leaves an empty file, and its daemon may have received the policy since.
+        # After a join has timed out, its daemon may have received the policy since.
         status = instance.status()
         has_policy = status is not None and not summary.lacks_policy(status)
-        return has_policy and not instance.unfinished.read_bytes()
+        return has_policy and has_unfinished_join(instance.config)
 
     def _set_alerts(self, destinations: Sequence[Destination] | None) -> None:
         if destinations is not None:  # None: there was no --notify

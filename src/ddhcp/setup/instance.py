@@ -28,6 +28,7 @@ from ..ctl.key_commands import SERVICE_GROUP
 from ..daemon.cli import default_store_path, store_name
 from ..daemon.process.service_user import SYSTEMD
 from ..settings import Settings, load, schema
+from ..settings.joining import unfinished_file
 from ..store import stored_files
 from ..store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
 from ..system.durable_files import make_directory, replacing
@@ -62,8 +63,8 @@ class Instance:
 
     @property
     def unfinished(self) -> Path:
-        """A file that exists until the set-up is complete, with any shared configuration that remains to be applied."""
-        return self.file("unfinished")
+        """The file that marks an incomplete set-up."""
+        return unfinished_file(self.config)
 
     @property
     def store(self) -> Path:

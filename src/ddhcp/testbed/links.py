@@ -112,14 +112,6 @@ class Netlink:
         """Attach the interface to the bridge with index ``bridge``; 0 detaches it."""
         self._route.link("set", index=index, master=bridge)
 
-    def set_mac(self, index: int, mac: str) -> None:
-        """Set the interface's MAC address, keeping its IPv6 link-local address."""
-        self._route.link("set", index=index, address=mac)
-
-    def stop_learning(self, index: int) -> None:
-        """Disable MAC learning on a bridge port."""
-        self._route.brport("set", index=index, learning=0)
-
     def disable_link_local(self, index: int) -> None:
         """Disable the IPv6 link-local address, so that router solicitations do not clutter captures."""
         mode = {"attrs": [("IFLA_INET6_ADDR_GEN_MODE", _ADDR_GEN_MODE_NONE)]}
@@ -128,10 +120,6 @@ class Netlink:
     def add_address(self, index: int, address: str, prefix_len: int) -> None:
         """Add an IPv4 address to the interface, unless it is already present."""
         self._route.addr("replace", index=index, address=address, prefixlen=prefix_len)
-
-    def remove_addresses(self, index: int) -> None:
-        """Remove all addresses from the interface."""
-        self._route.flush_addr(index=index)
 
     def ipv4_addresses(self, index: int) -> list[str]:
         """The IPv4 addresses of the interface, in the kernel's order."""

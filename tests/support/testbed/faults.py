@@ -17,9 +17,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from ddhcp.testbed import layout
-from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.network import Network, TestbedError
 from ddhcp.testbed.nodes import Node
+
+from .rewiring import Rewiring
 
 _TABLES = itertools.count()  # each fault has its own nftables table, so that faults can overlap
 _ANY_PORT = f"{layout.server_port(0)[:-1]}*"  # matches the bridge port of every node
@@ -85,12 +86,12 @@ def share_node_id(network: Network, realms: Iterable[int]) -> None:
 
     They keep distinct IPv6 addresses. MAC learning is disabled so that the bridge floods frames to all of them.
     """
-    with Netlink() as main:
+    with Rewiring() as main:
         links = main.links()
         for realm in network.realm_numbers():
             main.stop_learning(links[layout.server_port(realm)].index)
     for realm in realms:
-        with Netlink(network.require_realm(realm)) as inside:
+        with Rewiring(network.require_realm(realm)) as inside:
             inside.set_mac(inside.links()[layout.SERVER_INTERFACE].index, layout.SHARED_SERVER_MAC)
 
 

@@ -14,10 +14,10 @@ from subprocess import Popen
 
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
-from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.nodes import Node
 
 from .mesh import Mesh
+from .rewiring import Rewiring
 
 
 class Lan:
@@ -36,7 +36,7 @@ class Lan:
 
     def _plug_in(self, realm: int) -> None:
         """Move a node's client interface to the common bridge, and give it a MAC and an IP address of its own."""
-        with Netlink() as main, Netlink(self.mesh.network.require_realm(realm)) as inside:
+        with Rewiring() as main, Rewiring(self.mesh.network.require_realm(realm)) as inside:
             port = main.links()[layout.realm_uplink(realm)]
             bridge = main.links()[layout.realm_bridge(0)]
             interface = inside.links()[layout.CLIENT_INTERFACE].index
@@ -64,7 +64,7 @@ class Lan:
 
     def unplug(self, realm: int, *, is_down: bool = True) -> None:
         """Take a server's LAN link down, or bring it up again if ``is_down`` is false."""
-        with Netlink() as main:
+        with Rewiring() as main:
             port = main.links()[layout.realm_uplink(realm)].index
             (main.set_down if is_down else main.set_up)(port)
 

@@ -31,10 +31,6 @@ from .arguments import RequestError
 
 _SUBNET: Final = f"{dhcp.SUBNET.name} "
 _CLASS: Final = f"{dhcp.CLASS.name} "
-_CRITERIA: Final = (
-    dhcp.VENDOR_CLASS, dhcp.USER_CLASS, dhcp.MAC_PREFIX, dhcp.CIRCUIT_ID, dhcp.REMOTE_ID, dhcp.CLASS_SENDS, dhcp.ANY_OF,
-    dhcp.ALL_OF, dhcp.NONE_OF,
-)  # fmt: skip
 
 
 def as_reserved(address: IPv6Address, followed: Sequence[Prefix]) -> IPv6Address:
@@ -151,7 +147,7 @@ def _require_members(peers: Sequence[PeerView], current: Values, changes: Change
 
 def _empty_classes(values: Changes) -> set[str]:
     classes = filter(None, (_fields(key, values) for key in values if key.startswith(_CLASS)))
-    names = {each[dhcp.CLASS_NAME.name] for each in classes if not any(each.get(x.name) for x in _CRITERIA)}
+    names = {each[dhcp.CLASS_NAME.name] for each in classes if not any(each.get(x.name) for x in dhcp.CRITERIA)}
     return names and names - {name for key in values for name in _classes_of(key, values)}
 
 
