@@ -35,6 +35,7 @@ def site(tmp_path_factory):
             lan.give_back(client, 0)
         for client in sorted(clients6, key=lambda client: IPv6Address(client.held[0]))[:-2]:
             client.send(RELEASE, client.ias)
+        server.serve_http()
         yield server, {4: addresses(listed["clients"]), 6: addresses(listed["clients6"])}
 
 
