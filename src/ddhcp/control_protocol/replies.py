@@ -292,6 +292,7 @@ class Status(NamedNode, KeyAndConfig):
     leases: Annotated[LeaseCounts, "In this node's own blocks"]
     peers: PeerCounts
     mesh: NotRequired[Annotated[Mesh | None, "Null for a single server, for failover partners, and with etcd"]]
+    mesh_node: NotRequired[Annotated[bool, "This server shares its pool with other places, and has no partner"]]
     addresses: AddressCounts
     ipv6: Annotated[Status6 | None, "DHCPv6, which the other counts omit; null if no node has an IPv6 subnet"]
     redundancy: Redundancy

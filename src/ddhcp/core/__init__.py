@@ -23,6 +23,7 @@ Each of these questions has one owner:
 
 * what a client's key holds: ``../dhcp/keys.py``
 * whether a request or record is from a lease's client: ``relation`` in ``state/relation.py``
+* whether this node is in a mesh or on a LAN: ``state/pool_sharing.py``
 * whether a peer is a partner: ``membership/layout.py``
 * how long a lease is, and why: ``LeaseTimes.length`` in ``bindings/lease_time.py``
 * how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
@@ -34,7 +35,7 @@ Each of these questions has one owner:
 * when a lowered lease time stops counting: ``failover/lowered_terms.py``
 * whether a node renews and allocates: ``Authority.state``
 * which client may have an address: ``Eligibility.refusal``
-* which free address goes last: ``state/silences.py``
+* which free address goes last: ``state/ranks.py``
 * ACK, NAK or silence: ``clients/handlers/request.py``
 
 Recurring words (see also ``docs/reference/glossary.md``):
@@ -58,6 +59,7 @@ Recurring words (see also ``docs/reference/glossary.md``):
 * belief: granting a client the address that it says it has, although this node knows no such lease
 * standing: whether this node's partners may have carried on without it, and so whether it may allocate
 * beacon: a datagram on the client link by which a partner that is unreachable on the server link shows that it runs
+* rank: a free address's or block's place in the order of allocation
 * takeover rank: how far a partner has gone in serving alone, as its beacons tell
 * join rank: a member's number in the order of joining a replica set
 * rival: a DHCP server that leases from this node's ranges without being a peer

@@ -52,6 +52,7 @@ class NodeConfig:
     ``fqdn_policy``: which DNS records the daemon updates, for option 81.
 
     ``is_mesh_node``: the node has clients of its own, and so takes no failover partner.
+    ``expects_mesh``: the node acts as a mesh node until it finds a failover partner.
     ``replicas``: how many peers store each lease; ``replicas_before_ack``: how many must do so before the ACK.
     ``lead_time_s``: the longest lease that is granted before a replica has stored it (MCLT, RFC 8156 4.4).
     ``peer_down_after_s``: the silence after which a peer is declared down, or ``NEVER``; None for twice the subnet's
@@ -91,6 +92,7 @@ class NodeConfig:
     lone_start_s: float = 0.0
     server_duid: bytes = b""
     is_mesh_node: bool = False
+    expects_mesh: bool = False
 
     def __post_init__(self) -> None:
         if self.tentative_timeout_s < MIN_TENTATIVE_TIMEOUT_S:

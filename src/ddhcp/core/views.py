@@ -177,6 +177,7 @@ class RedundancyView:
     ``standing``: how far this node trusts its tables after an absence, by its name in ``authority/standing.py``.
     ``waits``: all running waits, the longest first.
     ``is_refused``: a peer has no room for this node among its routed peers.
+    ``is_mesh_node``: this node shares the pool with other places, and has no partner.
     """
 
     leases: int
@@ -194,6 +195,7 @@ class RedundancyView:
     standing: str = "current"
     waits: tuple[WaitView, ...] = ()
     is_refused: bool = False
+    is_mesh_node: bool = False
 
 
 @dataclass(frozen=True, slots=True)

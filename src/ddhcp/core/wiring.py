@@ -481,6 +481,7 @@ class Components(State):
 
     def _on_scopes_renumbered(self, now: float) -> None:
         """After a change of the subnets, redo or drop all pending work that refers to a subnet by its number."""
+        self.absent_clients.update_limits(now)
         self.directory.replan()
         self.lookup.pending.clear()  # their clients retransmit
         self.borrowing.pending.clear()

@@ -67,11 +67,10 @@ def brief_status(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> Re
         rows += _titled("subnets", list(map(_brief_usage, subnets)) or [_pool(reply)])
     leased4, leased6 = count_leases(reply)
     leased = f"{count(leased4)} IPv4, {count(leased6)} IPv6" if reply["ipv6"] else count(leased4)
-    partners = sum(peer["partner"] for peer in _replica_peers(reply))
-    # In a mesh, each server has clients of its own. So it has no partners, but other servers keep copies of its leases.
-    is_mesh = not partners and (bool(mesh) or any(peer["state"] == "up" for peer in _replica_peers(reply)))
+    is_mesh = reply.get("mesh_node", bool(mesh))  # a daemon before version 0.11 lacks the field
     rows.append(("leases", f"{leased} in this server's blocks" if is_mesh else leased))
-    rows += _detail_rows(reply) if is_mesh and not mesh else [("config", summary(reply["config"]))]
+    has_unlisted_peers = is_mesh and not mesh and bool(_replica_peers(reply))
+    rows += _detail_rows(reply) if has_unlisted_peers else [("config", summary(reply["config"]))]
     return Group(*lines, _status_table(reply, rows))
 
 

@@ -32,7 +32,7 @@ from .cluster.dispatcher import ClusterDispatcher
 from .cluster.group_check import GroupCheck
 from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
-from .core_config import for_mesh, network_mismatches, network_warnings
+from .core_config import network_mismatches, network_warnings, on_batman
 from .effect_runner import ONLY_RENEWALS, EffectRunner
 from .health.daemon_checks import DaemonState
 from .health.miswiring import wiring_findings
@@ -159,7 +159,7 @@ class Parts:
             self.selector, log, self._counters, feed, interface=server_interface, registry=registry,
             routed_port=routed_port, run_in_thread=tasks.run,
             # A server interface on batman-adv makes the node listen longer for peers at its start.
-            on_mesh=lambda now: feed(e.Reconfigure(for_mesh(node.config)), now),
+            on_batman=lambda now: feed(e.Reconfigure(on_batman(node.config, config.effective.local)), now),
         )  # fmt: skip
         self.peers.name_peers(config.effective.settings[schema.PEERS], boot_time())
         self.links: Links = Links(
@@ -375,7 +375,7 @@ class Parts:
         """Pass new settings to the node, and to the parts that follow both local and shared settings."""
         if config.options != self.node.config.options:
             self.report_option_sources(settings)
-        self.effect_runner.feed(e.Reconfigure(for_mesh(config) if self.peers.is_mesh else config), now)
+        self.effect_runner.feed(e.Reconfigure(on_batman(config, settings) if self.peers.is_on_batman else config), now)
         self.recorder.set_retention(settings[schema.HISTORY], now)
         self.warn_about_networks(settings)
         self.optional.configure_names(settings)

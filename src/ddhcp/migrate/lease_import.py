@@ -19,8 +19,8 @@ from ..core.effects import SaveBlock, SaveLease, StoreEffect
 from ..core.events import Start
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredBlock, StoredLease
+from ..core.state.absent_clients import MAX_ON_LAN
 from ..core.state.address_plan import AddressPlan
-from ..core.state.subnet_leases import MAX_VACATED
 from ..dhcp import Message, binding_identity, keys
 from ..dhcp import constants as c
 from ..primitives.identifiers import Address, BlockIndex, ScopeNumber
@@ -131,7 +131,7 @@ def _blocks_of_absent_clients(rows: list[StoredLease], config: NodeConfig) -> tu
         seen.add((scope, row.identity))
         if index in claimed or not is_latest or not plan.is_dynamic(row.address):
             continue
-        if index in running or free[scope] < MAX_VACATED:
+        if index in running or free[scope] < MAX_ON_LAN:
             claimed.add(index)
             free[scope] += pool.block_size - running[index]
         else:

@@ -1,4 +1,4 @@
-"""What ``ddhcp join`` must be told so that a new server fits a running one, judged by that server's own file."""
+"""The layout that a server's own settings describe, and what ``ddhcp join`` must be told to fit that server."""
 
 from __future__ import annotations
 
@@ -12,13 +12,23 @@ from .setting import Settings
 MESH_VALUES: Final = {schema.MESH.key: True, schema.BLOCK_BITS.key: 2, schema.TENTATIVE_TIMEOUT.key: 15}
 
 
-def is_mesh_node(local: Settings) -> bool:
-    """Return whether a file comes from ``--mesh``. Version 0.9 did not write ``mesh``, but only its other values."""
+def is_mesh_node(local: Settings, *, is_on_lan: bool = False, is_on_batman: bool = False) -> bool:
+    """Return whether a server's own settings are those of a mesh node.
+
+    Flags cannot say ``mesh``, and version 0.9 did not write it, so without it the other values decide. But a tuned pair
+    has such values too. ``is_on_lan``: the running daemon has said that it is no mesh node.
+    """
     if local.is_given(schema.MESH):
         return local[schema.MESH]
+    if is_on_batman:
+        return True
+    if is_on_lan or local[schema.AUTO_INTERFACES]:
+        return False
     has_backbone = local[schema.SERVER_INTERFACE] not in local[schema.CLIENT_INTERFACES]
-    is_tuned = local.is_given(schema.BLOCK_BITS) and local.is_given(schema.TENTATIVE_TIMEOUT)
-    return has_backbone and is_tuned and not local[schema.AUTO_INTERFACES]
+    has_slow_claims = local.is_given(schema.TENTATIVE_TIMEOUT)
+    if not local.file:  # ddhcpd's flags: its default interfaces, or Gluon's one bridge with -t
+        return has_backbone or has_slow_claims
+    return has_backbone and has_slow_claims and local.is_given(schema.BLOCK_BITS)
 
 
 def is_joining(local: Settings) -> bool:
@@ -39,11 +49,11 @@ def has_unfinished_join(config: Path) -> bool:
         return False
 
 
-def join_flags(local: Settings) -> list[str]:
+def join_flags(local: Settings, *, is_on_lan: bool = False) -> list[str]:
     """Return the flags that describe the layout. Unlike partners, the nodes of a mesh name their interfaces alike."""
     flags = []
     usual_bits = schema.BLOCK_BITS.default
-    if is_mesh_node(local):
+    if is_mesh_node(local, is_on_lan=is_on_lan):
         clients = [word for name in local[schema.CLIENT_INTERFACES] for word in ("-c", name)]
         flags += ["--mesh", *clients, "-i", local[schema.SERVER_INTERFACE]]
         usual_bits = MESH_VALUES[schema.BLOCK_BITS.key]

@@ -104,6 +104,7 @@ AUTO_INTERFACES = Setting(
 MESH = Setting(
     "mesh", BOOLEAN, False,
     "This server is a mesh node with clients of its own. It takes no failover partner, whatever the nodes' addresses",
+    "a mesh node by the other settings and the peers, until a partner appears",
 )  # fmt: skip
 IPV6_ONLY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "ipv6-only-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), (),
@@ -153,7 +154,7 @@ BLOCK_TIMEOUT = Setting(
 )  # fmt: skip
 NEEDLESS_TIMEOUT = Setting(
     "claiming.needless-timeout", Seconds(0, _YEAR_S), core.DEFAULT_NEEDLESS_TIMEOUT_S,
-    "Idle time after which a surplus address block returns to the pool. A LAN keeps those of absent devices",
+    "Idle time after which a surplus address block returns to the pool. Some are kept for absent devices",
     flags=("-n", "--needless-timeout"), reloadable=True, flag_help="release a surplus block after this idle time",
 )  # fmt: skip
 SPARE_LEASES = Setting(

@@ -70,12 +70,13 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
     subnets = instance.daemon.ask(commands.SUBNETS)["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask(commands.PEERS)["peers"]
     own_subnet = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), None)
+    is_mesh = is_mesh_node(settings, is_on_lan=status.get("mesh_node") is False)
     return {
         "serving": status["health"] != FAILING,
         "problems": [finding["text"] for finding in status["problems"] if finding["level"] == FAILING],
         "interface": link.interface.name,
         "server_interface": settings[schema.SERVER_INTERFACE],
-        "mesh": is_mesh_node(settings),
+        "mesh": is_mesh,
         "network": str(link.network),
         "ranges": own_subnet["ranges"] if own_subnet else [],
         "routers": own_subnet["routers"] if own_subnet else [],
@@ -94,7 +95,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         ],
         "alerts": destination_labels(settings[schema.ALERT_URL_FILE]),
         "join_token": token,
-        "join_command": _join_command(settings, link, token),
+        "join_command": _join_command(settings, link, token, is_mesh=is_mesh),
     }
 
 
@@ -103,12 +104,10 @@ def verdict(status: replies.Status) -> Object:
     return {"devices": status.get("devices"), "attention": status.get("attention", [])}
 
 
-def _join_command(settings: Settings, link: Link, token: str) -> str:
-    flags = map(quote, join_flags(settings))
-    if is_mesh_node(settings):  # the nodes share their client address
-        operands = [*flags, *_routed_node(settings), token]
-    else:
-        operands = [str(link.address.ip), token, *flags]
+def _join_command(settings: Settings, link: Link, token: str, *, is_mesh: bool) -> str:
+    flags = map(quote, join_flags(settings, is_on_lan=not is_mesh))
+    # The nodes of a mesh share their client address.
+    operands = [*flags, *_routed_node(settings), token] if is_mesh else [str(link.address.ip), token, *flags]
     words = ["ddhcp join", *operands]
     if settings[names.LISTEN]:
         words.append("--answer-dns")

@@ -169,6 +169,7 @@ class Setup:
             needless_timeout_s=self.needless_timeout_s,
             learning_phase=self.learning and not self.has_registry,
             lone_start_s=self.lone_start_s,
+            expects_mesh=self.lone_start_s > 0,
             has_registry=self.has_registry,
             lease_time_s=self.lease_s if segments[0].has_subnet else segments[0].lease_s,
             lead_time_s=self.lead_time_s,

@@ -8,7 +8,9 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import Node, Pool
-from ddhcp.core.policy import AddressRange, Policy
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
+from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
 from support.dhcp6 import Lan6
 from support.virtual_lan import RANGE_SIZE, VirtualLan
 
@@ -97,7 +99,7 @@ def test_a_large_pool_is_not_filled_with_absent_devices():
     assert 1024 <= 32 * len(lan.disks[0].blocks) <= 1024 + 96
 
 
-@pytest.mark.parametrize("settings", [{"is_mesh_node": True}, {"lone_start_s": 12}])
+@pytest.mark.parametrize("settings", [{"is_mesh_node": True}, {"expects_mesh": True}])
 def test_a_lone_mesh_node_leaves_the_blocks_to_nodes_that_come_later(settings):
     lan = make_lan(**settings)
     visit(lan, 100)
@@ -120,6 +122,78 @@ def test_a_server_that_joins_learns_of_the_absent_devices():
     lan.join()
     visit(lan, 40)
     assert come_back(lan, household) == household
+
+
+def add_stray(lan, *, has_clients):
+    """Start a node that is nobody's partner, and return its number."""
+    number = len(lan.nodes)
+    lan.add(Node(replace(lan.shared_config(), is_mesh_node=True, serves_clients=has_clients), random.Random(1)))
+    lan.feed(number, lan.disks[number].start_event())
+    lan.feed(number, e.ServerLinkUp(lan.server_mac(number), lan.addresses[number]))
+    if has_clients:
+        lan.feed(number, e.ClientLinkUp(lan.client_link(number)))
+    lan.run_for(60)
+    return number
+
+
+@pytest.mark.parametrize(("servers", "has_clients"), [(2, False), (2, True), (1, False)])
+@pytest.mark.first_case_quick
+def test_a_stray_peer_does_not_end_the_rule(servers, has_clients):
+    lan = make_lan(servers)
+    stray = add_stray(lan, has_clients=has_clients)
+    if has_clients:
+        lan.kill(stray)
+        lan.run_for(8 * LEASE_S)
+    household = visit(lan, 6)
+    for _ in range(2):
+        visit(lan, 10)
+    assert come_back(lan, household) == household
+
+
+def test_partners_in_a_tight_mesh_keep_no_blocks_for_absent_devices():
+    lan = make_lan(2, pool=Pool(0x0A000080, 26, 4))
+    add_stray(lan, has_clients=True)
+    for _ in range(10):
+        for client in lan.arrive(4, at=0):
+            lan.give_back(client, 0)
+    assert sum(len(disk.blocks) for disk in lan.disks) < 10
+
+
+def test_a_pair_with_the_flags_of_a_mesh_keeps_the_order_of_departures():
+    lan = make_lan(2, pool=Pool(0x0A000080, 27, 8), expects_mesh=True)
+    assert not any(node.inspect.is_mesh_node for node in lan.nodes)
+    household = dict(sorted(visit(lan, 30).items(), key=lambda pair: pair[1])[::8])
+    assert come_back(lan, household) == household
+    lan.run_for(4 * LEASE_S)
+    restart(lan)
+    visit(lan, 12)
+    assert come_back(lan, household) == household
+
+
+class GuestsAndManagement(VirtualLan):
+    """One server with a second, small network, which has no devices. ``written_at``: when it stored its claims."""
+
+    def __init__(self):
+        self.written_at = set()
+        policy = Policy(subnets=(Subnet(Network(0xC0A80100, 27)),))
+        pool = Pool(0x0A000080, 25, 32)
+        super().__init__(1, lease_time_s=86400, policy=policy, pool=pool.including(policy.spans(pool.spans)))
+        self.feed(0, e.ClientLinkUp(e.ClientLink("client1", 0xC0A80101, 27, bytes(6))))
+
+    def _perform(self, number, effect):
+        if isinstance(effect, f.SaveBlock):
+            self.written_at.add(self.now)
+        super()._perform(number, effect)
+
+
+def test_kept_blocks_do_not_make_an_idle_server_write_more_often():
+    lan = GuestsAndManagement()
+    for client in lan.arrive(RANGE_SIZE)[5:]:
+        lan.give_back(client, 0)
+    lan.written_at.clear()
+    lan.run_for(900)
+    assert len(lan.disks[0].blocks) == 5
+    assert len(lan.written_at) <= 7
 
 
 def test_a_lone_server_releases_the_blocks_when_a_mesh_node_comes():

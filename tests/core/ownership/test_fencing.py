@@ -40,7 +40,8 @@ def report_send_failure(swarm: VirtualSwarm) -> None:
     swarm.feed(0, e.SendFailed())
 
 
-WHOLE_POOL = NodeConfig(Pool(0x0A000000, 27, 32), tentative_timeout_s=3, learning_phase=False)  # one block
+# A mesh with one block, whose claim is short while it is empty.
+WHOLE_POOL = NodeConfig(Pool(0x0A000000, 27, 32), tentative_timeout_s=3, learning_phase=False, expects_mesh=True)
 
 
 def test_a_failed_announcement_does_not_extend_the_claim() -> None:

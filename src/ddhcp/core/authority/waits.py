@@ -231,10 +231,10 @@ class Waits(Component):
         context = self._context
         ledger = self._ledger
         has_partner = context.has_had_partner or any(row.node != SELF for row in ledger.rows.values())
-        # A mesh node does not wait for its own lost store. After such a loss, this node cannot know whether it has
-        # partners. It counts as a mesh node if none has shown up within a few seconds.
-        is_in_mesh = not has_partner and now >= context.absence.loss_noticed_at + RECOGNISES_WITHIN_S
-        rows = [] if is_in_mesh else [row for row in ledger.rows.values() if row.has_our_share]
+        # Only a partner waits for its own lost store, on a LAN and in a mesh alike. After such a loss, this node cannot
+        # know whether it has partners, and gives them a few seconds to show up.
+        is_alone = not has_partner and now >= context.absence.loss_noticed_at + RECOGNISES_WITHIN_S
+        rows = [] if is_alone else [row for row in ledger.rows.values() if row.has_our_share]
         return self._for_stores(rows, index).or_longer(self.for_missed_leases(index))
 
     def knows_own_share(self, index: BlockIndex, now: float) -> bool:

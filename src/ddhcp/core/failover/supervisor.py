@@ -35,7 +35,8 @@ from .prefix_halves import PrefixHalves
 
 REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
 GATHER_S: Final = 0.2  # peers that appear together cause one review
-SYNCHRONISE_EVERY_S: Final = 3600.0  # members synchronise all leases this often, even without a cause
+SYNCHRONISE_EVERY_S: Final = 3600.0  # members synchronise running leases this often, even without a cause
+IDLE_TURNS: Final = 24  # a block without any takes part once in so many times
 STOP_WITHIN_S: Final = 3.5  # a stopping node waits no longer for its replicas
 
 
@@ -62,6 +63,7 @@ class Supervisor(Component):
         self._review_at: Timers[BlockIndex] = Timers()
         self._review_all_at = self._synchronise_at = self._stop_by = math.inf
         self._reviewed_at = LONG_AGO
+        self._turn = 0
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
         """When a peer has failed or returned, synchronise the leases of the blocks that it shares with this node."""
@@ -148,9 +150,17 @@ class Supervisor(Component):
             self.review_all()
         if now >= self._synchronise_at:
             self._synchronise_at = math.inf
-            for replicas in sets.all():
-                if not any(peer.is_unreachable for peer in replicas.peers):
-                    sets.compare(replicas)
+            self._synchronise_routinely()
+
+    def _synchronise_routinely(self) -> None:
+        """Synchronise the blocks with running leases, and in turn a few of the others. Review all of them."""
+        sets = self._replica_sets
+        self._turn = (self._turn + 1) % IDLE_TURNS
+        for replicas in sets.all():
+            is_due = self._leases.has_bindings(replicas.index) or replicas.index % IDLE_TURNS == self._turn
+            if is_due and not any(peer.is_unreachable for peer in replicas.peers):
+                sets.compare(replicas)
+            sets.to_review[replicas.index] = None
 
     def is_due(self, index: BlockIndex, now: float) -> bool:
         """Return whether the time for a block's next review has come, and the node has yet to wake up."""

@@ -99,6 +99,7 @@ class RedundancyInspection(Component):
             standing=self._standing.state.name,
             waits=waits,
             is_refused=now < self._context.transport.refused_until,
+            is_mesh_node=self._sharing.is_mesh_node,
         )
 
     def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:

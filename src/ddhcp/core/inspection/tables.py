@@ -117,6 +117,11 @@ class Inspection(Component):
         return self._context.is_muted
 
     @property
+    def is_mesh_node(self) -> bool:
+        """Whether this node shares the pool with other places, and has no failover partner."""
+        return self._sharing.is_mesh_node
+
+    @property
     def can_commit(self) -> bool:
         """Whether this node can store new leases."""
         return self._context.can_commit

@@ -10,8 +10,8 @@ subnets. ``spare_addresses.py`` says how many blocks are needed, and this module
 4. the blocks that have been free for longest.
 
 A block is skipped if one of its *arbiters*, the nodes that must consent to its claim, is unreachable. Blocks and
-addresses that a silent node may still be leasing are *doubted*, and come last; all others are *trusted*
-(``state/silences.py``). The *doubt* of a block or address is a number that orders them: the lower, the safer.
+addresses that a silent node may still be leasing are *deferred*, and come last; all others are *trusted*
+(``state/ranks.py``).
 
 A mesh node that has heard nobody does not know its share, and prefers the blocks nearest to its points on the ring.
 """
@@ -36,8 +36,7 @@ from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, NoBlockToClaim
 from ..state.limits import remember
-from ..state.silences import SILENT_SHARE
-from ..state.subnet_leases import TRUSTED, VACATED
+from ..state.ranks import SILENT_SHARE, TRUSTED, VACATED
 from ..state.timers import Timers
 from .claim_arbitration import ClaimArbitration
 from .claims import Claims
@@ -160,10 +159,10 @@ class BlockClaimer(Component):
     def _claim_best(self, scope: ScopeNumber, supply: SpareAddresses, wanted: int, waiting: int, now: float) -> None:
         """Begin to claim up to ``wanted`` free blocks of a scope."""
         chosen = self.choose(wanted, now, scope)
-        least_doubt = self._leases.oldest_doubt(scope)
-        if least_doubt is not None and self._leases.free_in_scope(scope) >= supply.needed(waiting, now):
-            # There are enough addresses, but some are doubted. Only a safer block is worth claiming.
-            chosen = [index for index in chosen if self._doubt(index, now) < least_doubt]
+        lowest_rank = self._leases.lowest_deferred_rank(scope)
+        if lowest_rank is not None and self._leases.free_in_scope(scope) >= supply.needed(waiting, now):
+            # There are enough addresses, but some are deferred. Only a safer block is worth claiming.
+            chosen = [index for index in chosen if self._rank(index, now) < lowest_rank]
         supply.note_begun(len(chosen), wanted, waiting, now)
         self._claim_free(chosen, now)
         self._note_shortage(scope, chosen, wanted, waiting)
@@ -184,16 +183,16 @@ class BlockClaimer(Component):
             self._log_full(waiting)
 
     def awaits_safer_block(self, scope: ScopeNumber, now: float) -> bool:
-        """If only doubted addresses are left, claim a safer block, and return whether new clients should await it."""
-        least_doubt = self._leases.oldest_doubt(scope)
-        if least_doubt is None or self._leases.spares_in_scope(scope):
+        """If only deferred addresses are left, claim a safer block, and return whether new clients should await it."""
+        lowest_rank = self._leases.lowest_deferred_rank(scope)
+        if lowest_rank is None or self._leases.spares_in_scope(scope):
             return False
-        if least_doubt == VACATED and not (self.supply.is_lan() and self._may_claim(scope, now)):
+        if lowest_rank == VACATED and not (self.supply.claims_quickly() and self._may_claim(scope, now)):
             return False  # for an absent client's sake, a present one waits only for a quick claim
         self._supply(scope, max(1, self._demand.in_scope(scope)), now)  # at least the client that asks now
         for block in self._table.claiming.values():
             is_useful = block.was_free and self._leases.plan.is_useful(block.index, scope)
-            if is_useful and self._doubt(block.index, now) < least_doubt and not self.supply.keeps_failing(now):
+            if is_useful and self._rank(block.index, now) < lowest_rank and not self.supply.keeps_failing(now):
                 self._safer_block_checks.set(scope, min(self._safer_block_checks.at(scope), now + RESCAN_AFTER_S))
                 return True
         return False
@@ -234,25 +233,19 @@ class BlockClaimer(Component):
     def choose(self, wanted: int, now: float, scope: ScopeNumber = HOME_SCOPE) -> list[BlockIndex]:
         """Return up to ``wanted`` FREE blocks of a scope, the best first."""
         self._placement.refresh(now)
-        doubts: dict[BlockIndex, float] = {}
+        ranks: dict[BlockIndex, float] = {}
         trusted_count = 0
         for index in self._candidates(scope, CANDIDATES * (wanted + 3), now):
             if trusted_count == wanted:
                 break  # no later candidate can be safer
             is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, scope)
-            if is_free and index not in doubts and self._arbitration.may_choose(index, now):
-                doubts[index] = self._doubt(index, now)
-                trusted_count += doubts[index] == TRUSTED
-        return sorted(doubts, key=doubts.__getitem__)[:wanted]
+            if is_free and index not in ranks and self._arbitration.may_choose(index, now):
+                ranks[index] = self._rank(index, now)
+                trusted_count += ranks[index] == TRUSTED
+        return sorted(ranks, key=ranks.__getitem__)[:wanted]
 
-    def _doubt(self, index: BlockIndex, now: float) -> float:
-        """Return a sort key for a free block: the lower the value, the safer the block.
-
-        * ``TRUSTED``: no silent node can be using the block.
-        * ``SILENT_SHARE``: the block is in a silent node's share.
-        * An instant: a node that may be using the block fell silent then.
-        * Infinity: a node with another block size claims the block.
-        """
+    def _rank(self, index: BlockIndex, now: float) -> float:
+        """Return the rank of a free block: the lower, the safer."""
         since = self._silences.of_block(index, now)
         if since == TRUSTED and self._silences.of_node(self._placement.first_sharer(index), now) != TRUSTED:
             return SILENT_SHARE
@@ -269,7 +262,7 @@ class BlockClaimer(Component):
             yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
             return
         yield from reversed(self._former)  # step 1 of the list at the top of this file
-        if self._silences.may_be_cut_off:
+        if self._sharing.may_be_cut_off:
             yield from self._placement.nearest_blocks()
         # Step 2. The share of the home prefix is known as ranges; elsewhere each drawn block must be tested.
         share = [part for span in blocks for part in self._placement.between(BlockIndex(span[0]), span[-1])]
@@ -306,12 +299,12 @@ class BlockClaimer(Component):
         context = self._context
         self._expedited_at = now
         # If all peers are failover partners, shares and consent prevent double claims, so inquiries can be very quick.
-        is_lan = self.supply.is_lan() and context.assumes_partition
+        claims_quickly = self.supply.claims_quickly() and context.assumes_partition
         # A ddhcpd node stays unknown until its next announcement, and may own blocks of the home prefix (-N). Until it
         # must have announced, only a burst of clients justifies a quick claim there.
         knows_all_owners = now >= context.link_up_at + context.config.block_timeout_s
         for block in self._table.claiming.values():
-            is_quick = is_lan and (is_burst or knows_all_owners or not context.pool.is_home(block.index))
+            is_quick = claims_quickly and (is_burst or knows_all_owners or not context.pool.is_home(block.index))
             gap_s = LAN_GAP_S if is_quick else SOON_GAP_S
             if block.was_free and block.inquiry_gap_s > gap_s and self._has_listened(block.claimed_since):
                 self.claims.expedite(block, gap_s, now)

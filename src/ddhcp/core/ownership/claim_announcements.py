@@ -119,7 +119,7 @@ class Announcer(Component):
     def timeout_s(self, block: Block) -> int:
         """Return the claim lifetime to announce for an own address block."""
         if self._is_empty(block) or not self._context.has(PROMISE):
-            return empty_timeout_s(self._context, len(self._table.free))
+            return empty_timeout_s(self._context, len(self._table.free), self._sharing.is_shared)
         return full_timeout_s(self._context)
 
     def _is_empty(self, block: Block) -> bool:
@@ -283,7 +283,7 @@ class Announcer(Component):
         # The time in which a refresh must arrive: by which a claim outlasts its leases, or an empty block's lifetime.
         shortest_s = beyond_leases_s(context, full_timeout_s(context)) if context.has(PROMISE) else empty_s
         if any(self._is_empty(block) for block in blocks):
-            shortest_s = min(shortest_s, empty_timeout_s(context, len(self._table.free)))
+            shortest_s = min(shortest_s, empty_timeout_s(context, len(self._table.free), self._sharing.is_shared))
         margin_s = min(CLAIM_MARGIN_S, empty_s / 10)
         period_s = (shortest_s - margin_s) / (LOST_REFRESHES_TOLERATED + 1)
         if self._peers.has_classic(now):

@@ -47,6 +47,7 @@ class OwnBlocks(Component):
         announcer: Announcer, claimer: BlockClaimer, orphans: Orphans,
     ) -> None:  # fmt: skip
         super().__init__(state)
+        self._absent_clients = state.absent_clients
         self._persisted_claims = persisted_claims
         self._arbitration = arbitration
         self._announcer = announcer
@@ -241,17 +242,22 @@ class OwnBlocks(Component):
         self._claimer.begin(forfeited, now, SOON_GAP_S)
 
     def release_unused(self, now: float) -> None:
-        """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
-        config = self._context.config
-        spares_needed = self._claimer.supply.needed(self._demand.at_home, now)
-        released: list[BlockIndex] = []
+        """Release blocks that were unused for ``needless-timeout``, keeping enough spare addresses.
+
+        The blocks of the longest absent clients go first, and among equals the newest.
+        """
+        self._absent_clients.update_limits(now)
+        needless: list[Block] = []
         for block in reversed(list(self._table.ours.values())):
             if not self._may_release(block.index) or self._is_kept_for_hosts(block.index):
                 block.empty_since = now
-            elif (
-                now - block.empty_since >= config.needless_timeout_s
-                and self._leases.free_without_block(block.index) >= spares_needed
-            ):
+            elif now - block.empty_since >= self._context.config.needless_timeout_s:
+                needless.append(block)
+        needless.sort(key=lambda block: self._leases.last_vacated_at(block.index))
+        spares_needed = self._claimer.supply.needed(self._demand.at_home, now)
+        released: list[BlockIndex] = []
+        for block in needless:  # each release leaves fewer addresses, so a later block may be needed after all
+            if self._may_release(block.index) and self._leases.free_without_block(block.index) >= spares_needed:
                 released.append(block.index)
                 self._drop(block, now)
         self._announce_released(released, now)

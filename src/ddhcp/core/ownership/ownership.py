@@ -53,8 +53,19 @@ class Ownership(Component):
 
     def is_unowned(self, index: BlockIndex, now: float) -> bool:
         """Return whether block ``index`` is certainly unowned, because all peers have announced their claims."""
+        return self._looks_free(index) and self._peers.have_all_announced(now)
+
+    def is_presumed_unowned(self, index: BlockIndex, now: float) -> bool:
+        """Like :meth:`is_unowned`, but a mesh node relies on the claims that it has learnt.
+
+        In a large mesh, some node's announcement is nearly always overdue.
+        """
+        knows_claims = self._sharing.is_mesh_node and (self.has_learned or not self.is_syncing)
+        return self._looks_free(index) if knows_claims else self.is_unowned(index, now)
+
+    def _looks_free(self, index: BlockIndex) -> bool:
         is_receiving = self._context.link_up and not self._learning.is_running and self._claims.is_defended_by_peers
-        return is_receiving and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
+        return is_receiving and self._table.state(index) is BlockState.FREE
 
     def find_owner(self, index: BlockIndex, now: float, *, is_needed: bool) -> None:
         """Start to claim a block that looks free, which either wins the block or reveals its owner.

@@ -2,7 +2,7 @@
 
 Claiming a block takes time, so a node keeps free addresses in stock. ``block_claiming.py`` asks this module how many
 blocks each *scope* lacks: a subnet, a class's ranges or an IPv6 pool. Addresses that a silent node or an absent client
-may come back for do not count as stock (``state/silences.py``).
+may come back for do not count as stock (``state/ranks.py``).
 """
 
 from __future__ import annotations
@@ -50,13 +50,13 @@ class SpareAddresses(Component):
         self._spares_not_before = LONG_AGO  # the back-off after failures, for claims that no client waits for
         self.retry_at = math.inf
 
-    def is_lan(self) -> bool:
-        """Return whether this node's only peers, if any, are its reachable partners."""
+    def claims_quickly(self) -> bool:
+        """Return whether claims may be very quick, because the only peers, if any, are reachable partners."""
         return self._peers.are_all_reachable_partners()
 
     def is_lan_burst(self, now: float) -> bool:
         """Return whether clients arrive in a burst at a node on a LAN."""
-        return self._burst.expected(now) > 0 and self.is_lan()
+        return self._burst.expected(now) > 0 and self.claims_quickly()
 
     def needed(self, waiting: int, now: float) -> int:
         """Return how many free addresses this node should have while ``waiting`` clients have none."""
@@ -67,7 +67,7 @@ class SpareAddresses(Component):
         self._arrived = arrived
         forecast = int(self._recent.value(now))
         expected = self._burst.expected(now)
-        if expected > forecast and self.is_lan():
+        if expected > forecast and self.claims_quickly():
             forecast = expected
         block_size = self._context.pool.block_size
         part_of_scope = int(FORECAST_SHARE * self._leases.plan.size_of(self._scope))
@@ -124,7 +124,7 @@ class SpareAddresses(Component):
 
     def _next_try_at(self, waiting: int) -> float:
         """Return the earliest time for the next round of claims."""
-        batch_s = LAN_BATCH_S if waiting and self.is_lan() else BATCH_S
+        batch_s = LAN_BATCH_S if waiting and self.claims_quickly() else BATCH_S
         at = max(self._not_before, self._round_at + batch_s)
         return at if waiting else max(at, self._spares_not_before)
 

@@ -21,7 +21,7 @@ class BlockLeases:
     ``free``: the addresses that this node may assign, least recently used first.
     ``free_elsewhere``: the free addresses that other nodes may assign, each with that node.
     ``subnet``: the indices of the block's subnet or class range; None if the block spans several.
-    ``doubts``: the addresses that new clients get last, each with its place in that order (``silences.py``).
+    ``ranks``: the addresses that new clients get last, each with its rank (``ranks.py``).
     ``known_to``: a cache for ``FreeAddresses.some_free``: a caller's set that contains all of ``free``.
     ``is_own``: this node announces the block's claim.
     ``is_open``: ``authority/`` lets this node assign addresses here, so ``free`` is counted and offered.
@@ -29,8 +29,8 @@ class BlockLeases:
     """
 
     __slots__ = (
-        "allocators", "bindings", "doubts", "first", "free", "free_elsewhere", "generations", "index", "is_open",
-        "is_own", "known_to", "last", "leased", "offered", "subnet", "taken",
+        "allocators", "bindings", "first", "free", "free_elsewhere", "generations", "index", "is_open",
+        "is_own", "known_to", "last", "leased", "offered", "ranks", "subnet", "taken",
     )  # fmt: skip
 
     def __init__(self, index: BlockIndex, first: Address, size: int, founder: NodeIdentity) -> None:
@@ -42,7 +42,7 @@ class BlockLeases:
         self.allocators = [founder] * size
         self.free: dict[Address, None] = {}
         self.free_elsewhere: dict[Address, NodeIdentity] = {}
-        self.doubts: dict[Address, float] = {}
+        self.ranks: dict[Address, float] = {}
         self.known_to: set[Address] | None = None
         self.subnet: SubnetLeases | None = None
         self.is_own = self.is_open = False

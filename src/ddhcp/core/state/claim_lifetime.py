@@ -28,13 +28,15 @@ def full_timeout_s(context: Context) -> int:
     return min(MAX_TIMEOUT_S, least_s + least_s % 2)
 
 
-def empty_timeout_s(context: Context, free_count: int) -> int:
+def empty_timeout_s(context: Context, free_count: int, is_shared: bool) -> int:
     """Return the claim lifetime of an empty address block.
 
-    This is the block timeout if free blocks are scarce. Otherwise it is a longer, odd number, which saves refreshes.
+    If the pool ``is_shared`` and free blocks are scarce, this is the block timeout, so that other places soon get a
+    dead node's blocks. Otherwise it is a longer, odd number, which saves refreshes.
     """
     block_timeout_s = context.config.block_timeout_s
-    if ABUNDANCE * free_count < context.pool.block_count or not context.has(PROMISE):
+    is_scarce = is_shared and ABUNDANCE * free_count < context.pool.block_count
+    if is_scarce or not context.has(PROMISE):
         return block_timeout_s
     # No longer than the claim of a block with leases outlasts those leases.
     spare_s = beyond_leases_s(context, full_timeout_s(context))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 
 from ..config import NodeConfig
+from .absent_clients import AbsentClients
 from .address_plan import AddressPlan
 from .blocks import BlockTable
 from .context import Context
@@ -17,6 +18,7 @@ from .mesh_terms import silence_s
 from .narrow_peers import NarrowPeers
 from .other_sizes import OtherSizes
 from .peers import Peers
+from .pool_sharing import PoolSharing
 from .replica_sets import ReplicaSets
 from .silences import Silences
 from .timers import Timed
@@ -35,8 +37,10 @@ class State:
         self.narrow = NarrowPeers(context, self.table, self.peers, self.replica_sets)
         # The claims of nodes with another block size.
         self.other_sizes = OtherSizes(context, self.leases, self.peers, self.replica_sets)
+        self.sharing = PoolSharing(context, self.peers)  # mesh or LAN
+        self.absent_clients = AbsentClients(context, self.table, self.leases, self.sharing)
         # The addresses that a silent node may be leasing.
-        self.silences = Silences(context, self.leases, self.peers, self.other_sizes)
+        self.silences = Silences(context, self.leases, self.peers, self.other_sizes, self.sharing, self.absent_clients)
         self.ledger = Ledger(context.incarnation)  # the partners' lease times, and which partners are lost
         # How long a lost server's leases can run.
         self.times = FailoverTimes(context, self.leases, self.peers, self.replica_sets, self.ledger)
@@ -55,6 +59,7 @@ class Component(Timed):
         self._table = state.table
         self._narrow = state.narrow
         self._other_sizes = state.other_sizes
+        self._sharing = state.sharing
         self._silences = state.silences
         self._leases = state.leases
         self._replica_sets = state.replica_sets

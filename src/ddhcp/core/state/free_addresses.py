@@ -19,7 +19,8 @@ from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
 from .lease import SELF, is_taken
-from .subnet_leases import TRUSTED, VACATED, SubnetLeases
+from .ranks import TRUSTED, VACATED
+from .subnet_leases import SubnetLeases
 
 _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
@@ -29,8 +30,8 @@ class FreeAddresses:
 
     Excluded addresses (``_blocked``: network, broadcast, server, router) and reserved ones are never free.
     A *marked* address may be in use without a lease, and is probed before it is offered.
-    A *doubted* address may have been leased by a silent node, or is *vacated*: its last client may return. It is used
-    only after all others, which are *trusted* (``silences.py``).
+    A *deferred* address may have been leased by a silent node, or is *vacated*: its last client may return. It is used
+    only after all others, which are *trusted* (``ranks.py``).
 
     ``changed_scopes``: the scopes whose free addresses have changed, so that the partners' shares need rebalancing.
     """
@@ -120,12 +121,12 @@ class FreeAddresses:
             self._count_free(block, subnet, address, 1)
 
     def _count_free(self, block: BlockLeases, subnet: SubnetLeases, address: Address, change: int) -> None:
-        if block.doubts and address in block.doubts:
-            if change > 0 and block.doubts[address] == VACATED and VACATED in subnet.doubted:
+        if block.ranks and address in block.ranks:
+            if change > 0 and block.ranks[address] == VACATED and VACATED in subnet.deferred:
                 # Leases end in order, but a restart, an edit or a partner adds addresses block by block.
-                latest = next(reversed(subnet.doubted[VACATED]))
+                latest = next(reversed(subnet.deferred[VACATED]))
                 subnet.are_vacated_sorted &= self._vacated_at(latest) <= self._vacated_at(address)
-            subnet.count_doubted(address, block.doubts[address], change)
+            subnet.count_deferred(address, block.ranks[address], change)
         else:
             subnet.count_free(block.index, change)
 
@@ -135,17 +136,21 @@ class FreeAddresses:
         ended = block.bindings[address - block.first]
         return math.inf if ended is None else ended.expires_at
 
-    def set_doubt(self, address: Address, since: float) -> None:
-        """Record an address's place in the order of allocation, such as ``since`` when its possible user is silent."""
+    def set_rank(self, address: Address, rank: float) -> None:
+        """Record an address's rank in the order of allocation."""
         block = self._block_at(address)
-        if block.doubts.get(address, TRUSTED) == since:
+        if block.ranks.get(address, TRUSTED) == rank:
             return
         self._unindex_free(block, address)
-        if since == TRUSTED:
-            del block.doubts[address]
+        if rank == TRUSTED:
+            del block.ranks[address]
         else:
-            block.doubts[address] = since
+            block.ranks[address] = rank
         self._reindex_free(address)
+
+    def set_max_vacated(self, scope: ScopeNumber, count: int) -> None:
+        """Set how many addresses of a scope this node keeps for absent clients."""
+        self._subnets[scope].max_vacated = count
 
     def _unindex_free(self, block: BlockLeases, address: Address) -> None:
         subnet = self._subnet_of(block, address)
@@ -165,7 +170,7 @@ class FreeAddresses:
         if is_open != block.is_open:
             block.is_open = is_open
             change = 1 if is_open else -1
-            if block.subnet is not None and block.free and not block.doubts:
+            if block.subnet is not None and block.free and not block.ranks:
                 block.subnet.count_free(index, change * len(block.free))
                 return
             for address in block.free:
@@ -209,7 +214,7 @@ class FreeAddresses:
             own = counts[subnet.scope, SELF]
             require(subnet.free_count == own, "own free addresses are counted")
             require(
-                subnet.free_as_safe_as(TRUSTED) == sum(subnet.with_free.values()), "an address is trusted or doubted"
+                subnet.free_as_safe_as(TRUSTED) == sum(subnet.with_free.values()), "an address is trusted or deferred"
             )
             for node, count in subnet.free_elsewhere.items():
                 require(count == counts[subnet.scope, node], "other nodes' free addresses are counted")
@@ -255,14 +260,14 @@ class FreeAddresses:
         subnet = self._subnets[scope]
         return max(subnet.free_as_safe_as(TRUSTED), subnet.surplus())
 
-    def oldest_doubt(self, scope: ScopeNumber) -> float | None:
-        """Return the least doubt about a scope's free addresses, such as the start of a silence; None without one."""
-        doubted = self._subnets[scope].doubted
-        return min(doubted) if doubted else None
+    def lowest_deferred_rank(self, scope: ScopeNumber) -> float | None:
+        """Return the lowest rank among a scope's deferred free addresses; None without any."""
+        deferred = self._subnets[scope].deferred
+        return min(deferred) if deferred else None
 
-    def doubts_in(self, index: BlockIndex) -> Collection[Address]:
-        """Return the doubted addresses of a stored block."""
-        return self._blocks[index].doubts
+    def deferred_in(self, index: BlockIndex) -> Collection[Address]:
+        """Return the deferred addresses of a stored block."""
+        return self._blocks[index].ranks
 
     def with_ended_lease(self, index: BlockIndex) -> list[Address]:
         """Return this node's free addresses in a stored block whose last client is known."""
@@ -271,41 +276,50 @@ class FreeAddresses:
 
     def count_next_in_order(self, scope: ScopeNumber) -> int:
         """Count the safest free addresses, among which :meth:`pick_free` and :meth:`some_free` choose."""
-        return self._subnets[scope].free_as_safe_as(TRUSTED) or len(self._longest_doubted(scope))
+        return self._subnets[scope].free_as_safe_as(TRUSTED) or len(self._least_deferred(scope))
 
     def is_next_in_order(self, address: Address) -> bool:
         """Return whether this node has no safer free address than this one."""
         block = self._block_at(address)
-        if not block.doubts or address not in block.doubts:
+        if not block.ranks or address not in block.ranks:
             return True
         subnet = self._subnet_of(block, address)
-        return not subnet.with_free and block.doubts[address] == self.oldest_doubt(subnet.scope)
+        return not subnet.with_free and block.ranks[address] == self.lowest_deferred_rank(subnet.scope)
 
     def free_without_block(self, index: BlockIndex) -> int:
         """Return how many free addresses would remain if this node gave up an open block.
 
-        Only addresses that are as safe as the block's most doubted one count. If the block spans several scopes, the
+        Only addresses that are as safe as the block's most deferred one count. If the block spans several scopes, the
         result is that of the scope with the fewest.
         """
         block = self._blocks[index]
-        since = max([block.doubts.get(address, TRUSTED) for address in block.free], default=TRUSTED)
+        rank = max([block.ranks.get(address, TRUSTED) for address in block.free], default=TRUSTED)
         counts = Counter([self._subnet_of(block, address).scope for address in block.free])
-        remaining = [self._subnets[scope].free_as_safe_as(since) - count for scope, count in counts.items()]
+        remaining = [self._subnets[scope].free_as_safe_as(rank) - count for scope, count in counts.items()]
         return min(remaining, default=self._pool.address_count)
+
+    def max_vacated_at(self, address: Address) -> int:
+        """Return how many addresses this node keeps for absent clients in the scope of a stored address."""
+        return self._subnet_at(address).max_vacated
+
+    def last_vacated_at(self, index: BlockIndex) -> float:
+        """Return when the last of a block's absent clients lost its lease; minus infinity without any."""
+        ranks = self._blocks[index].ranks
+        return max([self._vacated_at(address) for address in ranks if ranks[address] == VACATED], default=-math.inf)
 
     def is_kept_for_absent(self, index: BlockIndex) -> bool:
         """Return whether a block has vacated addresses, and is not beyond its scope's limit of them."""
         block = self._blocks[index]
-        return bool(block.doubts) and any(
-            block.doubts.get(address) == VACATED and self._subnet_of(block, address).surplus() < len(block.free)
+        return bool(block.ranks) and any(
+            block.ranks.get(address) == VACATED and self._subnet_of(block, address).surplus() < len(block.free)
             for address in block.free
         )
 
     def blocks_with_free(self, scope: ScopeNumber) -> list[BlockIndex]:
         """Return the blocks in which this node can allocate addresses of a scope, the trusted ones first."""
         subnet = self._subnets[scope]
-        doubted = [self._pool.index_of(address) for addresses in subnet.doubted.values() for address in addresses]
-        return list(dict.fromkeys([*subnet.with_free, *doubted]))
+        deferred = [self._pool.index_of(address) for addresses in subnet.deferred.values() for address in addresses]
+        return list(dict.fromkeys([*subnet.with_free, *deferred]))
 
     def free_in_block(self, index: BlockIndex, scope: ScopeNumber) -> Collection[Address]:
         """Return this node's free addresses of a scope in one block, in the order of use."""
@@ -314,18 +328,18 @@ class FreeAddresses:
 
     def _trusted_in(self, block: BlockLeases, scope: ScopeNumber) -> Collection[Address]:
         free = self.free_in_block(block.index, scope)
-        return [address for address in free if address not in block.doubts] if block.doubts else free
+        return [address for address in free if address not in block.ranks] if block.ranks else free
 
-    def _longest_doubted(self, scope: ScopeNumber) -> Collection[Address]:
+    def _least_deferred(self, scope: ScopeNumber) -> Collection[Address]:
         subnet = self._subnets[scope]
-        doubted = subnet.doubted
-        if not subnet.are_vacated_sorted and VACATED in doubted:
-            doubted[VACATED] = dict.fromkeys(sorted(doubted[VACATED], key=self._vacated_at))
+        deferred = subnet.deferred
+        if not subnet.are_vacated_sorted and VACATED in deferred:
+            deferred[VACATED] = dict.fromkeys(sorted(deferred[VACATED], key=self._vacated_at))
             subnet.are_vacated_sorted = True
-        return doubted[min(doubted)] if doubted else ()
+        return deferred[min(deferred)] if deferred else ()
 
     def pick_free(self, identity: bytes, scope: ScopeNumber = HOME_SCOPE) -> Address | None:
-        """Choose a free address: from the first block that has a trusted one, or else the longest doubted address.
+        """Choose a free address: from the first block that has a trusted one, or else the least deferred address.
 
         A hash of the client's identity proposes an address in that block, so that a server without its store is likely
         to choose the same again. If that address has been used before, the least recently used one is chosen instead.
@@ -339,7 +353,7 @@ class FreeAddresses:
             if wanted in free and block.bindings[offset] is None and wanted not in self._to_probe:
                 return wanted
             return next(iter(free))
-        return next(iter(self._longest_doubted(scope)), None)
+        return next(iter(self._least_deferred(scope)), None)
 
     def some_free(self, scope: ScopeNumber, count: int, known: set[Address]) -> list[Address]:
         """Return up to ``count`` free addresses that are not in the caller's set ``known``, in the order of use.
@@ -349,7 +363,7 @@ class FreeAddresses:
         """
         addresses: list[Address] = []
         if not self._subnets[scope].with_free:
-            addresses = [x for x in islice(self._longest_doubted(scope), len(known) + count) if x not in known]
+            addresses = [x for x in islice(self._least_deferred(scope), len(known) + count) if x not in known]
         for index in self._subnets[scope].with_free:
             block = self._blocks[index]
             if block.known_to is known:  # as are most blocks in a burst

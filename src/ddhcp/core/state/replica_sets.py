@@ -357,7 +357,7 @@ class ReplicaSets:
         """When a node is back, review the blocks that lack members, or in which a silent node may have leased."""
         count = self._context.config.replicas
         for replicas in self._sets.values():
-            if len(replicas.peers) < count or self._leases.doubts_in(replicas.index):
+            if len(replicas.peers) < count or self._leases.deferred_in(replicas.index):
                 self.to_review[replicas.index] = None
 
     def note_refusal(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:

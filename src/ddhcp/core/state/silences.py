@@ -1,42 +1,30 @@
-"""Which free addresses and blocks a silent node or an absent client may come back for, and so are allocated last.
+"""Which free addresses and blocks a silent node may come back for, and so are allocated last.
 
 After a timeout, this node may take over a silent node's addresses and blocks. But in a mesh, such a node is often only
-cut off, and still serves its clients. So whatever this node has gained through another's silence is *doubted*, and goes
-to new clients last. On a LAN, the same holds for a *vacated* address, whose lease has ended: its client may only be on
-holiday. All else is *trusted*. The order of allocation is:
-
-1. this node's trusted addresses,
-2. trusted blocks,
-3. vacated addresses, the longest free first,
-4. unused blocks that the hash ring assigns to a silent node,
-5. the addresses and blocks of silent nodes, the longest silent first,
-6. blocks that a node with another block size claims.
-
-One number expresses that order, the lowest first: the instant at which the silence began, or one of the constants
-``TRUSTED``, ``VACATED`` and ``SILENT_SHARE`` (below all instants) and ``CLAIMED_NOW`` (above them).
+cut off, and still serves its clients. So whatever this node has gained through another's silence is *deferred*. Its
+rank in the order of allocation (``ranks.py``) is the instant at which the silence began.
 """
 
 from __future__ import annotations
 
-import math
 from collections import OrderedDict
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
+from .absent_clients import AbsentClients
 from .blocks import MAX_FREED, TRANSIT_S, UNKNOWN_ADDRESS, Block, BlockState
 from .context import Context
-from .lease import SELF, TAKE_OVER, LeaseState, is_taken
+from .lease import SELF, TAKE_OVER, LeaseState
 from .leases import LeaseTable
 from .limits import remember
 from .other_sizes import OtherSizes
 from .peers import Peers
+from .pool_sharing import PoolSharing
+from .ranks import CLAIMED_NOW, TRUSTED
 from .replica_sets import ReplicaSet
-from .subnet_leases import TRUSTED, VACATED
 
-SILENT_SHARE: Final = -1e300  # step 4: above ``VACATED``, and below any real instant
-CLAIMED_NOW: Final = math.inf  # step 6
 MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, while this node has heard nobody
 _NO_OWNER: Final = SELF  # for a block without a silent former owner; this node is always ``TRUSTED``
 NOTICE_S: Final = 1  # a relayed claim of this length closes no block, and only names a silent node that may use it
@@ -49,37 +37,34 @@ def _lost_members(replicas: ReplicaSet) -> list[NodeIdentity]:
 
 
 class Silences:
-    """Works out which addresses and blocks are doubted.
+    """Works out which addresses and blocks are deferred.
 
-    Each doubt is derived from the records and the peer table, so it ends when the silent node is back.
+    Each rank is derived from the records and the peer table, so it drops when the silent node is back.
     """
 
-    def __init__(self, context: Context, leases: LeaseTable, peers: Peers, other_sizes: OtherSizes) -> None:
+    def __init__(
+        self,
+        context: Context,
+        leases: LeaseTable,
+        peers: Peers,
+        other_sizes: OtherSizes,
+        sharing: PoolSharing,
+        absent: AbsentClients,
+    ) -> None:
         self._context = context
         self._leases = leases
         self._peers = peers
         self._other_sizes = other_sizes
+        self._sharing = sharing
+        self._absent = absent
         # By block: its former owner, and when that node lost its claim.
         self._lost_claims: OrderedDict[BlockIndex, tuple[NodeIdentity, float]] = OrderedDict()
-
-    @property
-    def may_be_cut_off(self) -> bool:
-        """Whether this node has started in a mesh and heard nobody, so that it cannot know which blocks are in use."""
-        config = self._context.config
-        return not self._peers and config.lone_start_s >= config.block_timeout_s
-
-    @property
-    def _awaits_absent_clients(self) -> bool:
-        """Whether addresses become vacated. That takes more blocks, which the other nodes of a mesh would lack."""
-        config = self._context.config
-        expects_others = config.is_mesh_node or config.has_registry or config.lone_start_s > 0
-        return self._peers.are_all_partners() and (bool(self._peers) or not expects_others)
 
     def of_node(self, node: NodeIdentity, now: float) -> float:
         """Return since when a node is silent, or ``TRUSTED`` if it answers or was retired."""
         if node in (SELF, UNKNOWN_ADDRESS, self._context.address) or node in self._peers.retired:
             return TRUSTED
-        if node == MAINLAND and not self.may_be_cut_off:
+        if node == MAINLAND and not self._sharing.may_be_cut_off:
             return TRUSTED
         peer = self._peers.get(node)
         if peer is None:
@@ -119,11 +104,11 @@ class Silences:
             remember(self._lost_claims, index, (node, now), MAX_FREED)
 
     def note_wanted(self, index: BlockIndex, now: float) -> None:
-        """When a client asks for an address of a free block while this node may be cut off, doubt that block.
+        """When a client asks for an address of a free block while this node may be cut off, defer that block.
 
         The rest of the mesh may be leasing the block's other addresses.
         """
-        if self.may_be_cut_off:
+        if self._sharing.may_be_cut_off:
             remember(self._lost_claims, index, (MAINLAND, now), MAX_FREED)
 
     def note_release(self, replicas: ReplicaSet, now: float) -> Peer | None:
@@ -187,18 +172,13 @@ class Silences:
             suspects += [ended.place, *_lost_members(replicas)]
         return max([self._of_suspect(node, replicas, now) for node in suspects], default=TRUSTED)
 
-    def _of_absent_client(self, address: Address) -> float:
-        """Return ``VACATED`` if an address awaits its last client, even behind an offer; else ``TRUSTED``."""
-        ended = self._leases.last_client(address) or self._leases.at(address)
-        return VACATED if ended is not None and not is_taken(ended.state) and self._awaits_absent_clients else TRUSTED
-
     def review(self, replicas: ReplicaSet, now: float) -> None:
-        """Work out again which free addresses of a block are doubted, and update the lease table."""
+        """Work out again which free addresses of a block are deferred, and update the lease table."""
         index = replicas.index
-        # Existing doubts are always checked. The other free addresses are skipped if no new doubt is possible.
-        addresses = list(self._leases.doubts_in(index))
+        # Deferred addresses are always checked. The other free addresses are skipped if their rank cannot rise.
+        addresses = list(self._leases.deferred_in(index))
         is_nobody_silent = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
-        if not is_nobody_silent or self.may_be_cut_off or self._other_sizes.is_claimed(index):
+        if not is_nobody_silent or self._sharing.may_be_cut_off or self._other_sizes.is_claimed(index):
             addresses += self._leases.unbound_at(index, SELF)
         else:
             addresses += self._leases.with_ended_lease(index)
@@ -207,4 +187,4 @@ class Silences:
 
     def review_address(self, address: Address, replicas: ReplicaSet, now: float) -> None:
         """Like :meth:`review`, for one address."""
-        self._leases.set_doubt(address, max(self.of_address(address, replicas, now), self._of_absent_client(address)))
+        self._leases.set_rank(address, max(self.of_address(address, replicas, now), self._absent.rank(address, now)))

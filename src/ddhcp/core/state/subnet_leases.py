@@ -1,8 +1,8 @@
 """Lease indices per scope: clients, and free, offered and quarantined addresses.
 
 A *scope* is a set of addresses that serve the same clients: a subnet, a class's ranges, or an IPv6 pool. The lease
-table (``leases.py``) keeps these indices up to date. A free address is *doubted* if a silent node may have leased it,
-or if it is *vacated*: its last client may return for it. Otherwise it is *trusted* (``silences.py``).
+table (``leases.py``) keeps these indices up to date. A free address is *deferred* if a silent node may have leased it,
+or if it is *vacated*: its last client may return for it. Otherwise it is *trusted* (``ranks.py``).
 """
 
 from __future__ import annotations
@@ -14,10 +14,8 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..instants import LONG_AGO
 from .client_index import ClientIndex
+from .ranks import VACATED
 
-TRUSTED: Final = -math.inf  # in place of the start of a silence: no silent node can have leased the address
-VACATED: Final = -2e300  # likewise, but the address's last client may return
-MAX_VACATED: Final = 1024  # per scope; a node holds no further blocks for the sake of absent clients
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 
@@ -25,7 +23,8 @@ class SubnetLeases:
     """The lease indices of one scope.
 
     ``free_count``: how many addresses this node can allocate.
-    ``doubted``: the doubted ones among them, by their place in the order of allocation.
+    ``deferred``: the deferred ones among them, by rank.
+    ``max_vacated``: how many addresses this node keeps for absent clients (``absent_clients.py``).
     ``are_vacated_sorted``: the vacated ones stand in the order in which their leases ended.
     ``with_free``: the number of the trusted ones, by block.
     ``free_elsewhere``: by node, how many free addresses only that node may allocate.
@@ -39,9 +38,10 @@ class SubnetLeases:
         "allocated",
         "are_vacated_sorted",
         "clients",
-        "doubted",
+        "deferred",
         "free_count",
         "free_elsewhere",
+        "max_vacated",
         "offers",
         "own",
         "scope",
@@ -54,8 +54,9 @@ class SubnetLeases:
         self.clients = ClientIndex()
         self.free_count = self.used = self.own = self.allocated = 0
         self.with_free: dict[BlockIndex, int] = {}
-        self.doubted: dict[float, dict[Address, None]] = {}
+        self.deferred: dict[float, dict[Address, None]] = {}
         self.are_vacated_sorted = True
+        self.max_vacated = 0
         self.free_elsewhere: dict[NodeIdentity, int] = {}
         self.offers: dict[Address, None] = {}
         # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
@@ -68,28 +69,28 @@ class SubnetLeases:
         if not count:
             del self.with_free[index]
 
-    def count_doubted(self, address: Address, since: float, change: int) -> None:
-        """Add or remove a doubted address that this node can allocate."""
+    def count_deferred(self, address: Address, rank: float, change: int) -> None:
+        """Add or remove a deferred address that this node can allocate."""
         self.free_count += change
-        addresses = self.doubted.setdefault(since, {})
+        addresses = self.deferred.setdefault(rank, {})
         if change > 0:
             addresses[address] = None
         else:
             del addresses[address]
         if not addresses:
-            del self.doubted[since]
+            del self.deferred[rank]
 
-    def free_as_safe_as(self, since: float) -> int:
-        """Count the free addresses that are trusted, or whose node has been silent at least since that instant."""
+    def free_as_safe_as(self, rank: float) -> int:
+        """Count the free addresses of this rank or a lower one."""
         count = self.free_count
-        for at, addresses in self.doubted.items():
-            if at > since:
+        for other, addresses in self.deferred.items():
+            if other > rank:
                 count -= len(addresses)
         return count
 
     def surplus(self) -> int:
-        """Return by how many the trusted and vacated addresses exceed ``MAX_VACATED``; negative if they are fewer."""
-        return self.free_as_safe_as(VACATED) - MAX_VACATED
+        """Return by how many the trusted and vacated addresses exceed ``max_vacated``; negative if they are fewer."""
+        return self.free_as_safe_as(VACATED) - self.max_vacated
 
     def count_free_at(self, node: NodeIdentity, change: int) -> None:
         """Adjust the number of free addresses at another node."""

@@ -27,11 +27,12 @@ def config_status(node: Node, manager: ConfigManager) -> replies.KeyAndConfig:
     keys = node.config.keys
     latest = manager.shared.latest
     local = manager.effective.local
+    flags = join_flags(local, is_on_lan=not node.inspect.is_mesh_node)
     return {
         "key": None
         if keys is None
         else {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
-        "join_flags": join_flags(local) if keys is not None and local[schema.WAIT_FOR_POLICY] else None,
+        "join_flags": flags if keys is not None and local[schema.WAIT_FOR_POLICY] else None,
         "config": {
             "enabled": manager.is_enabled,
             "editable": manager.is_enabled and manager.has_key,

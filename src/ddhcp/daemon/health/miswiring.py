@@ -6,7 +6,6 @@ from ...core import Node
 from ...core.clients.subnets.network_options import addresses_in
 from ...dhcp.constants import OPT_ROUTER
 from ...settings import Settings, schema
-from ...settings.joining import is_mesh_node
 from ..links.miswiring import forwarding_faults, interface_faults
 from .occurrences import Finding, finding
 
@@ -21,5 +20,5 @@ def wiring_findings(node: Node, local: Settings) -> list[Finding]:
         and any(map(links[view.interface].has, addresses_in(view.options[OPT_ROUTER].value)))
     ]
     clients = local[schema.CLIENT_INTERFACES]
-    faults = interface_faults(clients, local[schema.SERVER_INTERFACE], is_mesh=is_mesh_node(local))
+    faults = interface_faults(clients, local[schema.SERVER_INTERFACE], is_mesh=node.inspect.is_mesh_node)
     return [finding("wiring-wrong", f"{fault.text}.") for fault in (*faults, *forwarding_faults(routed))]

@@ -210,6 +210,7 @@ class Health:
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
             "mesh": mesh.as_json(),
+            "mesh_node": redundancy.is_mesh_node,
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
             "subnet_redundancy": failover.counts(),
             "stop": stop_safety(node, redundancy, judged, self._cluster.evidence),

@@ -212,8 +212,7 @@ def wait_findings(view: RedundancyView, scarce: set[str], needed: list[str]) -> 
     # A subnet's timer counts a partner as down there, while it is still unreachable elsewhere.
     needed = [name for name in needed if not any(name in wait.lost for wait in view.waits)]
     needs = f" That also needs {listed(needed)} back or declared down." if needed else ""
-    is_mesh = any(x.state == "up" for x in view.peers) and not any(x.is_partner for x in view.peers)
-    exempt = " Blocks that this node has claimed since are not withheld." if is_mesh else ""
+    exempt = " Blocks that this node has claimed since are not withheld." if view.is_mesh_node else ""
     for name, kinds, ending in (
         ("unconfirmed", (ALL_FREE,), " Contact with the partners ends the wait."),
         ("takeover-pending", _TAKEN_OVER, needs),

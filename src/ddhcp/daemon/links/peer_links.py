@@ -68,7 +68,7 @@ class PeerLinks:
 
     With a ``registry``, peers use its routed unicast instead of the server interface. ``routed_port``: 0 for none.
     ``stored``: this node's row of the store, to be set before the first :meth:`refresh`.
-    ``is_mesh``: the server interface has been seen on batman-adv. ``on_mesh(now)`` is called when that happens.
+    ``is_on_batman``: the server interface has been seen on batman-adv. ``on_batman(now)`` is called when that happens.
     """
 
     def __init__(
@@ -82,11 +82,11 @@ class PeerLinks:
         registry: RegistryChannel | None,
         routed_port: int,
         run_in_thread: RunInThread,
-        on_mesh: Callable[[float], None] = lambda now: None,
+        on_batman: Callable[[float], None] = lambda now: None,
     ) -> None:
         self.heard_at: dict[bytes, float] = {}  # the latest datagram on the server interface, by multicast group
-        self.is_mesh = False
-        self._on_mesh = on_mesh
+        self.is_on_batman = False
+        self._on_batman = on_batman
         self._selector = selector
         self._log = log
         self._counters = counters
@@ -303,9 +303,9 @@ class PeerLinks:
         return not has_had_partner and not self.is_up and now < self._named.awaited_until()
 
     def _detect_mesh(self, interface: Interface, now: float) -> None:
-        if self._registry is None and not self.is_mesh and is_on_batman(interface.index):
-            self.is_mesh = True
-            self._on_mesh(now)
+        if self._registry is None and not self.is_on_batman and is_on_batman(interface.index):
+            self.is_on_batman = True
+            self._on_batman(now)
 
     def _refresh_port(self) -> None:
         number = self._port_number

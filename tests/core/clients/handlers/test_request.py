@@ -184,7 +184,7 @@ def test_a_zero_server_identifier_counts_as_absent() -> None:
         assert segment.ask(request(o54=0, **fields)).address == bound
 
 
-def test_no_nak_is_sent_for_an_unowned_address_while_a_peer_is_unreachable():
+def test_no_nak_is_sent_for_an_unowned_address_in_use_while_a_peer_is_unreachable():
     """The unreachable peer may have claimed the block."""
     pool = Pool(POOL.prefix, POOL.prefix_len, 4)
     swarm = VirtualSwarm(2, NodeConfig(pool, tentative_timeout_s=3))
@@ -198,6 +198,6 @@ def test_no_nak_is_sent_for_an_unowned_address_while_a_peer_is_unreachable():
     unheard = {pool.first_address(index) for index in swarm.nodes[0].own_blocks(swarm.now)}
     assert len(unheard) > 3
     for number, address_ in enumerate(unheard):
-        swarm.client_sends(1, request(100 + number, xid=100 + number, o50=address_ + 1))
+        swarm.client_sends(1, request(100 + number, xid=100 + number, ciaddr=address_ + 1))
     swarm.run_for(5)
     assert c.NAK not in [answer.message.message_type for answer in swarm.answers if answer.node == 1]

@@ -40,10 +40,10 @@ class WishedBlocks(Component):
         """If the block of a requested address is free, start to claim it. Returns whether the message was suspended."""
         leases = self._leases
         index = self._context.pool.index_of(address)
-        # Wishes count only if all peers are failover partners. In a mesh, each client that comes back with an old
-        # address would tie up a block at some node.
-        is_lan = self._peers.are_all_partners()
-        if not is_lan or not self._context.link_up or leases.plan.scope_at(address) != exchange.scope:
+        # Beside other places, a wish only hurries a claim that is under way. Otherwise each client that comes back with
+        # an old address would tie up a block at some node.
+        is_heeded = self._table.state(index) is BlockState.CLAIMING or not self._sharing.knows_other_place
+        if not is_heeded or not self._context.link_up or leases.plan.scope_at(address) != exchange.scope:
             return False
         if not leases.plan.is_dynamic(address) or leases.is_excluded(address):
             return False

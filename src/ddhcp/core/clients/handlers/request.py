@@ -380,18 +380,15 @@ class RequestHandler(Component):
         is_authoritative = self._context.config.policy.authoritative
         if is_authoritative and self._awaits_claim(exchange, address, now):
             return
-        # All peers have announced their claims, none has the block, and no partner may have leased from it unnoticed.
-        is_surely_unleased = (
-            is_authoritative
-            and self._ownership.is_unowned(index, now)
-            and not self._authority.is_in_doubt(address, now)
-        )
-        if is_surely_unleased and not exchange.in_use:
-            # The client has probably moved here from another network with the same prefix.
+        may_decide = is_authoritative and not self._authority.is_in_doubt(address, now)  # else a partner may know more
+        if may_decide and not exchange.in_use and self._ownership.is_presumed_unowned(index, now):
+            # The client has been away for long, or comes from another network with the same prefix. A wrong refusal
+            # costs an address that the client is not using yet, while silence keeps the client offline.
             self._replies.nak(exchange, "no-owner", address, now)
             return
         # Stay silent, since an owner may yet appear. Claiming the block lets the client keep an address that it got
         # from a previous DHCP server.
+        is_surely_unleased = may_decide and self._ownership.is_unowned(index, now)
         wants_block = is_surely_unleased and self._admission.check_rate(exchange, _UNLOGGED, now)
         self._ownership.find_owner(index, now, is_needed=wants_block)
         self._context.count_for(address, "unknown_owner")

@@ -1,0 +1,72 @@
+"""How many addresses this node keeps for clients that have left, and may return.
+
+Such an address is *vacated*, and goes to a new client only after the unused ones (``ranks.py``). That takes more
+blocks. On a LAN, nobody else needs them. In a mesh, the nodes divide the *room* among them: the unclaimed addresses
+beyond three quarters of a scope. So each node keeps fewer as the pool fills, and none in a tight pool.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from typing import Final
+
+from ...primitives.identifiers import Address, BlockIndex, ScopeNumber
+from ..instants import LONG_AGO
+from .address_plan import AddressPlan
+from .blocks import BlockTable
+from .context import Context
+from .lease import is_taken
+from .leases import LeaseTable
+from .pool_sharing import PoolSharing
+from .ranks import TRUSTED, VACATED
+
+MAX_ON_LAN: Final = 1024  # vacated addresses per scope
+MAX_IN_MESH: Final = 128  # each kept block costs announcements, and a synchronisation after a reboot
+CLAIMED_ONE_IN: Final = 4  # a scope has room while fewer than one block in so many is claimed
+RECOUNT_S: Final = 5.0  # between two counts of the claimed blocks
+
+
+class AbsentClients:
+    """Sets each scope's limit of vacated addresses in the lease table."""
+
+    def __init__(self, context: Context, table: BlockTable, leases: LeaseTable, sharing: PoolSharing) -> None:
+        self._context = context
+        self._table = table
+        self._leases = leases
+        self._sharing = sharing
+        self._plan: AddressPlan | None = None  # for which the limits were set
+        self._was_shared = False
+        self._counted_at = LONG_AGO
+
+    def rank(self, address: Address, now: float) -> float:
+        """Return ``VACATED`` if an address awaits its last client, even behind an offer; else ``TRUSTED``."""
+        ended = self._leases.last_client(address) or self._leases.at(address)
+        if ended is None or is_taken(ended.state):
+            return TRUSTED
+        self.update_limits(now)
+        return VACATED if self._leases.max_vacated_at(address) else TRUSTED
+
+    def update_limits(self, now: float) -> None:
+        """Set the limits again if the subnets, the peers or the claims may have changed them."""
+        is_shared = self._sharing.is_shared
+        is_count_due = is_shared and now >= self._counted_at + RECOUNT_S
+        plan = self._leases.plan
+        if plan is self._plan and is_shared == self._was_shared and not is_count_due:
+            return
+        self._plan = plan
+        self._was_shared = is_shared
+        self._counted_at = now
+        claimed = sorted(self._table.known)
+        for scope in plan.scope_numbers:
+            self._leases.set_max_vacated(scope, self._limit_in_mesh(scope, claimed) if is_shared else MAX_ON_LAN)
+
+    def _limit_in_mesh(self, scope: ScopeNumber, claimed: list[BlockIndex]) -> int:
+        """Return this node's part of a scope's room. ``claimed``: the blocks that are not free, in ascending order."""
+        if self._context.config.has_registry or self._sharing.may_be_cut_off:
+            return 0  # this node does not hear the other places' claims
+        extents = self._leases.plan.blocks_of(scope)
+        size = sum(blocks.stop - blocks.start for blocks in extents)
+        taken = sum(bisect_left(claimed, blocks.stop) - bisect_left(claimed, blocks.start) for blocks in extents)
+        room = max(0, size // CLAIMED_ONE_IN - taken)
+        nodes = len(self._table.claims_of) + 1
+        return min(MAX_IN_MESH, room // nodes * self._context.pool.block_size)

@@ -1,0 +1,137 @@
+"""In a mesh, a device that returns gets an answer at once, and its former address while the pool has room."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import effects as f
+from ddhcp.core.policy import AddressRange, Policy
+from ddhcp.dhcp import constants as c
+from support.virtual_lan import VirtualLan
+
+PREFIX = 0x0A000000
+ABSENCE_S = 1200  # the lease ends, and an unused block is released
+
+
+class Mesh(VirtualLan):
+    """Nodes with ddhcpd's flags, and one client address."""
+
+    def __init__(self, nodes, prefix_len=17, block_size=4, **settings):
+        self.unicast_bytes = 0
+        pool = Pool(PREFIX, prefix_len, block_size)
+        super().__init__(nodes, pool=pool, lease_time_s=300, tentative_timeout_s=15, expects_mesh=True, **settings)
+
+    def client_link(self, number):
+        return replace(super().client_link(number), address=PREFIX + 2, prefix_len=16)
+
+    def _perform(self, number, effect):
+        self.unicast_bytes += len(effect.data) if isinstance(effect, f.SendUnicast) else 0
+        super()._perform(number, effect)
+
+    def visit(self, devices, at=0):
+        """Let new devices come one by one and vanish, and return their addresses."""
+        served = []
+        for _ in range(devices):
+            served += self.arrive(1, at)
+            self.run_for(10)
+        assert len(served) == devices
+        self.run_for(ABSENCE_S)
+        return {client: self.held[client] for client in served}
+
+    def come_back(self, clients, at=0):
+        return {client: self.held[client] for client in clients if self.boot(client, at)}
+
+    def blocks(self):
+        return [len(disk.blocks) for disk in self.disks]
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize(("nodes", "returns_at"), [(2, 0), (5, 4)])
+def test_a_device_finds_its_address_although_visitors_have_come(nodes, returns_at):
+    mesh = Mesh(nodes)
+    household = mesh.visit(5)
+    mesh.visit(12)
+    assert mesh.come_back(household, returns_at) == household
+
+
+@pytest.mark.slow
+def test_an_aged_node_keeps_a_bounded_number_and_gives_up_the_longest_absent():
+    mesh = Mesh(2)
+    mesh.visit(150)
+    crowd = {client: mesh.held[client] for client in mesh.arrive(40, at=0)}
+    mesh.run_for(ABSENCE_S)
+    assert 32 <= mesh.blocks()[0] <= 34
+    assert mesh.come_back(crowd) == crowd
+
+
+@pytest.mark.slow
+def test_kept_blocks_return_as_the_pool_fills():
+    mesh = Mesh(2, prefix_len=23)
+    mesh.visit(60)
+    assert mesh.blocks()[0] >= 8
+    mesh.keep_renewing(mesh.arrive(130, at=1), ABSENCE_S, at=1)
+    assert mesh.blocks()[0] == 1
+
+
+def test_room_is_judged_by_the_range_and_not_by_the_prefix():
+    mesh = Mesh(1, policy=Policy(ranges=(AddressRange(PREFIX + 64, PREFIX + 127),)))
+    mesh.visit(40)
+    assert mesh.blocks()[0] <= 4
+
+
+def test_a_first_node_leaves_most_of_the_pool_to_later_ones():
+    mesh = Mesh(1, prefix_len=24, block_size=32)
+    for visitor in range(260):
+        assert mesh.boot(visitor)
+        if visitor % 20:
+            mesh.give_back(visitor, 0)
+    assert mesh.blocks()[0] <= 3
+
+
+@pytest.mark.slow
+def test_kept_blocks_cost_an_idle_mesh_few_messages():
+    mesh = Mesh(3)
+    mesh.visit(130)
+    mesh.run_for(3600)
+    mesh.unicast_bytes = 0
+    mesh.logs.clear()
+    mesh.run_for(6 * 3600)
+    assert 0 < mesh.unicast_bytes < 40_000
+    assert not mesh.logged("blocks-claimed")
+
+
+def unclaimed_address(swarm):
+    pool = swarm.nodes[0].config.pool
+    claimed = {index for disk in swarm.disks for index in disk.blocks}
+    return pool.first_address(max(set(range(pool.block_count)) - claimed)) + 1
+
+
+@pytest.mark.parametrize("learning_phase", [True, False])
+def test_a_silent_node_delays_no_answer_to_a_rebooting_device(learning_phase):
+    mesh = Mesh(3, learning_phase=learning_phase)
+    assert mesh.arrive(1, at=2)
+    mesh.kill(2)
+    mesh.run_for(150)
+    address = unclaimed_address(mesh)
+    assert mesh.exchange(c.REQUEST, 100, 0, options=[(50, address)]).message_type == c.NAK
+    assert mesh.exchange(c.REQUEST, 101, 0, ciaddr=address) is None  # the silent node may have leased the address
+
+
+def test_a_rebooting_device_hurries_the_claim_of_its_block():
+    mesh = Mesh(2)
+    address = unclaimed_address(mesh)
+    mesh.exchange(c.REQUEST, 100, 0, ciaddr=address + 1)  # a neighbour's renewal begins the claim
+    assert mesh.exchange(c.REQUEST, 101, 0, options=[(50, address)]).yiaddr == address
+
+
+def test_a_partner_does_not_refuse_what_its_silent_partner_may_have_leased():
+    lan = VirtualLan(2, pool=Pool(PREFIX, 24, 4), expects_mesh=True)
+    lan.partition()
+    lan.run_for(1500)
+    clients = lan.arrive(20, at=0)
+    replies = [lan.exchange(c.REQUEST, client, 1, options=[(50, lan.held[client])]) for client in clients]
+    assert len(replies) == 20
+    assert c.NAK not in [reply.message_type for reply in replies if reply]
