@@ -20,6 +20,7 @@ from typing import cast
 import pytest
 
 from ddhcp.core import Node, Pool
+from ddhcp.core.events import Surroundings
 from ddhcp.core.policy import Policy
 from ddhcp.core.state.ledger_encoding import read_ledger
 from ddhcp.core.state.terms import LONGEST
@@ -27,6 +28,8 @@ from ddhcp.daemon.alerts import known_devices, saved_state
 from ddhcp.daemon.health.findings import FINDINGS
 from ddhcp.daemon.history.registered_addresses import RegisteredAddresses
 from ddhcp.daemon.http.openapi import description
+from ddhcp.daemon.kept_defaults import KeptDefaults
+from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.first_use import FirstUseTimes
@@ -362,3 +365,12 @@ def test_the_name_holders_file_loads_completely() -> None:
     assert holders.record("laptop", ("0200000000ff", "01020000000001"), 1) == 0
     assert holders.record("printer", ("020000000011", ""), 1) == 0
     assert holders.record("printer", ("020000000001", ""), 1) == 1
+
+
+def test_the_file_of_defaults_loads_completely(tmp_path: Path) -> None:
+    """The host is still booting, and shows neither a router nor a resolver."""
+    file = Path(shutil.copy(PROMISES / "7769a99d/store.defaults", tmp_path))
+    defaults = KeptDefaults(file, lambda _: Surroundings(), dict)
+    router, host = (defaults(Interface("eth0", 2, bytes(6), 1500, True, (x, 24), None)) for x in (0xA000002, 0xA000102))
+    assert (router.forwards, router.gateway, router.answers_at) == (True, 0, (0xA000002,))
+    assert (host.forwards, host.gateway, host.name_servers) == (False, 0xA000101, (0xA000135,))
