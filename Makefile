@@ -16,6 +16,9 @@ FLOOD_TEST := tests/netns/test_client_flood.py
 MODEL_TESTS := tests/model tests/sim tests/core
 # test-compiled runs these on the compiled build, so test-packages does not repeat their slow tests on the sources.
 COMPILED_TESTS := tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/settings tests/setup tests/store tests/scenarios
+# Of their quick tests, which have passed on the sources, CI repeats only those of compiled modules.
+PACKET_PATH_TESTS := tests/dhcp tests/dhcp6 tests/swarm tests/store tests/scenarios tests/daemon/links \
+	tests/daemon/test_effect_runner.py
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
@@ -219,7 +222,11 @@ test-newest: build/newest.stamp ## run the quick tests, and those of TLS and set
 
 test-compiled: compiled ## run the tests of the codecs and the daemon with the compiled package
 	@tools/unpack test slow
-	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "not interpreted" $(COMPILED_TESTS) $(PYTEST_ARGS)
+	@status=0; \
+	$(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "slow and not interpreted" $(COMPILED_TESTS) $(PYTEST_ARGS) || status=1; \
+	$(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "not slow and not interpreted" $(PYTEST_ARGS) \
+		$(or $(call for_repetitions,$(COMPILED_TESTS)),$(PACKET_PATH_TESTS)) || status=1; \
+	exit $$status
 
 check: lint types site test sim ## format, lint, strict types, manual, quick tests, a short simulation
 
