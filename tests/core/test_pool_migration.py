@@ -47,6 +47,7 @@ def lease(swarm: VirtualSwarm, number: int, client: int) -> int | None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("pool", POOLS)
 @pytest.mark.parametrize("seed", range(4))
 def test_a_rolling_pool_change_causes_no_duplicates(pool: Pool, seed: int) -> None:

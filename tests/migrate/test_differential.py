@@ -37,7 +37,7 @@ def has_host_note(probe: Probe, result: Imported, cause: str) -> bool:
     return any(note.location in locations and cause in note.cause for note in result.model.notes)
 
 
-@pytest.mark.parametrize("seed", repeated_after(2, range(int(os.environ.get("DDHCP_IMPORT_SEEDS", "6")))))
+@pytest.mark.parametrize("seed", repeated_after(1, range(int(os.environ.get("DDHCP_IMPORT_SEEDS", "6")))))
 @pytest.mark.parametrize("server", ["dhcpd", "dnsmasq", "kea"])
 def test_no_unreported_difference(lab: Lab, tmp_path: Path, server: str, seed: int) -> None:
     """A note excuses only the difference that it describes."""

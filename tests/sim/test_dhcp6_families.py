@@ -74,6 +74,7 @@ def test_addresses_and_prefixes_outlast_a_server(is_relayed: bool) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("kind", [c.OPT_IA_NA, c.OPT_IA_PD])
 @pytest.mark.parametrize(
     ("field", "value", "expected"),
@@ -124,6 +125,7 @@ def test_prefixes_of_a_new_length_must_not_overlap_the_old(
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(3))
 def test_every_invariant_holds_in_a_dual_stack_mesh(seed: int) -> None:
     report, _ = Campaign("mesh-ipv6", {"nodes": 3, "clients": 9, "lease_s": 60}).run(seed)

@@ -27,6 +27,7 @@ def simulate(family: str, seed: int, until: float | None = None, **fixed: object
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("family", FAMILIES)
 def test_family_setups_are_reproducible(family: str) -> None:
     """Faults end within the safety phase, and command-line overrides apply."""

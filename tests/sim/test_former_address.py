@@ -15,6 +15,7 @@ SETUP = TINY.replaced(
 
 @pytest.mark.parametrize("node", range(1, NODES))
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_a_former_client_does_not_get_an_address_leased_beyond_a_partition(node):
     runner = ScenarioRunner(SETUP, 1, frozenset())
     runner.start(*range(NODES))

@@ -49,6 +49,7 @@ def test_every_invariant_holds(family: str, seed: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("dropped", "expected"), [(None, []), (0, ["I13", "I21"]), (1, ["I12", "I14", "I21"]), (5, ["I14", "I21"])]
 )
@@ -84,6 +85,7 @@ def test_a_shortened_or_refused_renewal_is_reported(option: int, value: bytes, e
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("how", "is_declared"), [("crash", False), ("stop", False), ("stop", True)])
 def test_a_client_of_a_dead_partner_is_to_be_believed_unless_the_survivor_has_handed_over(how, is_declared) -> None:
     """Client 5 gets its lease while the survivor is off, and hears no answer until that lease has expired."""

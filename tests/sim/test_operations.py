@@ -57,6 +57,7 @@ def test_a_server_that_ignores_an_edit_is_reported() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("refusals", "fault", "is_reported"), [(1, None, True), (2, UNPLUG, False), (3, UNPLUG, True)])
 def test_a_refused_offer_is_reported_unless_a_fault_may_have_overtaken_it(
     refusals: int, fault: str | None, is_reported: bool

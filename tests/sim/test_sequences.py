@@ -68,6 +68,7 @@ PLAIN = [name for name, layout in LAYOUTS.items() if not layout.is_lived_in]
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("layout", "events"), HARD)
 def test_hard_sequences(layout: str, events: str) -> None:
     assert play_one(LAYOUTS[layout], events.split()).violations == []
@@ -108,6 +109,7 @@ def test_the_judge_notices_a_missing_rule(promise, layout, events, broken, monke
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("layout", PLAIN)
 def test_every_sequence_of_two_events(layout: str) -> None:
     command = [sys.executable, "-m", "ddhcp.sim.sequences", "--length", "2", "--layout", layout]
@@ -119,7 +121,7 @@ def test_every_sequence_of_two_events(layout: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("layout", LAYOUTS)
-@pytest.mark.parametrize("seed", repeated_after(2, range(4)))
+@pytest.mark.parametrize("seed", repeated_after(1, range(4)))
 def test_a_sample_with_three_servers(layout: str, seed: int) -> None:
     outcome = play_sample(LAYOUTS[layout]._replace(servers=3), 4, seed)
     assert outcome.violations == [], outcome.events

@@ -14,6 +14,7 @@ LONG_PARTITIONS = {"fault_length": 10.0, "faults": ("partition",), "nodes": 4}
 
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_every_invariant_holds(seed: int) -> None:
     report = run(Simulation(draw("sites", seed, {}), seed))
     assert report.violations == []

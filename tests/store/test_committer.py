@@ -236,6 +236,7 @@ def children(pid: int | None = None) -> set[int]:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("acknowledged", [1, 50, 200])
 def test_acknowledged_leases_survive_sigkill(tmp_path: Path, writer: type[Writer], acknowledged: int) -> None:
     path = tmp_path / "leases.sqlite"

@@ -139,6 +139,7 @@ def test_the_cases_cover_every_message_type() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("name", CASES)
 def test_an_unauthenticated_message_changes_no_protected_state(name: str) -> None:
     pair = KeyedPair()

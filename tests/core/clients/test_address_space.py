@@ -181,6 +181,7 @@ def test_nodes_with_different_home_prefixes_share_a_subnet(key: Key | None) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("other", "words"),
     [

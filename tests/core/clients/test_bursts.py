@@ -144,6 +144,7 @@ def test_no_address_is_probed_during_a_claim_unless_new_ones_are_probed(probe):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("is_subnet", [False, True])
 def test_a_sustained_burst_is_soon_served_without_delay_and_probes_are_paced(is_subnet):
     site = Site(is_subnet=is_subnet)

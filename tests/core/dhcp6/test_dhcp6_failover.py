@@ -31,6 +31,7 @@ def assert_disjoint(clients):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("has_ipv4", [True, False])
 @pytest.mark.parametrize("seed", range(3))
 def test_clients_keep_everything_through_the_death_of_either_server(has_ipv4, seed):
@@ -248,6 +249,7 @@ def test_a_prefix_that_both_servers_have_cut_from_a_pool_is_not_left_to_the_othe
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("old", "new"), [(56, 60), (60, 56)])
 @pytest.mark.parametrize("first", [0, 1])
 def test_prefixes_of_a_new_length_overlap_no_running_delegation(old, new, first):

@@ -53,6 +53,7 @@ def test_clients_move_to_a_new_prefix_and_the_old_one_runs_out(servers):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("dead_for_s", [0, 20, 7200])
 @pytest.mark.parametrize("dead", [0, 1])
 def test_clients_follow_while_one_server_is_dead_and_keep_their_addresses_when_it_returns(dead, dead_for_s):

@@ -44,6 +44,7 @@ def test_a_delegation_lasts_as_long_as_the_providers_prefix():
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("site", range(2, 8))
 @pytest.mark.parametrize("dead", [0, 1])
 def test_routers_follow_while_a_server_is_dead_and_keep_their_prefixes_when_it_returns(dead, site):
@@ -76,6 +77,7 @@ def distinct(routers):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("site", [2, 4])
 @pytest.mark.parametrize("event", ["none", "restart", "written-out"])
 def test_both_sides_of_a_partition_delegate_their_own_half_of_a_new_pool(site, event):
@@ -123,6 +125,7 @@ def test_the_half_of_a_server_that_is_down_waits_for_what_it_delegated_unheard(d
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("dead", "site"), [(0, 2), (0, 3), (1, 4)])
 @pytest.mark.parametrize("steps", ["follow retire join", "retire join follow", "join follow"])
 def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(dead, site, steps):
@@ -151,6 +154,7 @@ def test_a_replacement_leaves_alone_the_half_that_its_predecessor_took_unheard(d
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize(("dead", "site"), [(0, 2), (0, 3), (1, 4)])
 @pytest.mark.parametrize("steps", ["retire join kill", "fill retire join kill down", "join kill down"])

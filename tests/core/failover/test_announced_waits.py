@@ -45,6 +45,7 @@ def last_wait_s(lan, server):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("past", "steps"),
     [
@@ -100,6 +101,7 @@ def after_unheard_leases_of_hosts(survivor):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("survivor", "before", "after"),
     [
@@ -124,6 +126,7 @@ def test_the_address_of_a_removed_reservation_waits_for_the_lease_of_its_host(su
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["", "kill survivor-down wait"])
 def test_a_replacement_withholds_a_removed_reservation_in_a_block_that_it_has_claimed(survivor, steps):
@@ -320,6 +323,7 @@ def test_a_lowered_lease_time_does_not_count_for_servers_that_have_missed_it():
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("later_s", [LEASE_S / 2, 1.3 * LEASE_S])
 def test_after_a_power_cut_the_longer_leases_that_the_survivor_knows_prolong_no_wait(survivor, later_s):
@@ -338,6 +342,7 @@ def test_after_a_power_cut_the_longer_leases_that_the_survivor_knows_prolong_no_
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire join kill survivor-down wait wait", "retire join wait wait wait wait"])
 def test_a_replacement_allows_for_a_lease_time_that_was_lowered_before_it_joined(survivor, steps):
@@ -392,6 +397,7 @@ def test_an_ended_lease_waits_for_a_lease_time_that_was_raised_and_is_lowered_af
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["lower remove down", "lower down wait remove", "down lower wait remove restart"])
 def test_a_removed_reservation_waits_for_a_lease_time_that_is_lowered_after_the_failure(survivor, steps):

@@ -17,6 +17,7 @@ ADDRESSES = 29
 @pytest.mark.parametrize("idle_s", [5, LEASE_S + 40], ids=["leased", "empty"])
 @pytest.mark.parametrize("suspended", [(0, 2), (2, 3)], ids=str)
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_resumed_replicas_do_not_allocate_under_another_claim(suspended, idle_s, has_former_member, connected_s):
     """``connected_s``: a partition begins this long after the resume, in the middle of the first exchange."""
     swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1))
@@ -42,6 +43,7 @@ def test_resumed_replicas_do_not_allocate_under_another_claim(suspended, idle_s,
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(10, 20))
 def test_nodes_that_compete_for_the_last_blocks_use_them_all(seed):
     """Two claimants can each get the consent of one arbiter."""

@@ -58,6 +58,7 @@ class CorruptingLan(VirtualLan):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(12))
 def test_nodes_survive_corrupt_segments_and_restart_from_what_they_stored(seed):
     lan = CorruptingLan(2 + seed % 2, seed=seed, lease_time_s=120)

@@ -245,6 +245,7 @@ def histories():
             yield pytest.param(layout, seed, marks=[pytest.mark.repetition] * is_repeated)
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("layout", "seed"), list(histories()))
 def test_no_address_is_leased_twice_and_no_wait_is_too_long(layout, seed):
     history = History(layout, seed)
@@ -253,6 +254,7 @@ def test_no_address_is_leased_twice_and_no_wait_is_too_long(layout, seed):
     assert history.lan.duplicates == [], history.steps
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("layout", ["pair", "mesh"])
 @pytest.mark.parametrize("factor", [1, 10])
 def test_the_judge_catches_a_tenfold_timer(layout, factor):
@@ -262,6 +264,7 @@ def test_the_judge_catches_a_tenfold_timer(layout, factor):
     assert bool(history.lan.withheld_too_long()) == (factor > 1)
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.interpreted
 @pytest.mark.parametrize("layout", ["pair", "mesh"])
 @pytest.mark.parametrize("is_year_kept", [False, True])

@@ -52,6 +52,7 @@ def test_the_survivor_renews_at_full_length_for_good(a, b, lease_s, heartbeat_s)
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @either
 @pytest.mark.parametrize("has_carrier", [True, False])
 def test_the_survivor_serves_after_its_own_restart(a, b, has_carrier):
@@ -125,6 +126,7 @@ def test_a_lost_disk_is_refilled_and_survives_the_peers_death(a, b, is_empty):
 @either
 @pytest.mark.parametrize("is_empty", [True, False], ids=["empty", "snapshot"])
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_what_only_a_lost_disk_knew_is_waited_out(a, b, is_empty):
     """A new lease runs for the lead time, a renewal for the lease time."""
     lan = VirtualLan()

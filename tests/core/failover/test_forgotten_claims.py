@@ -20,6 +20,7 @@ def lan_with_begun_claims(claimant, seed=0):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("lost", [0, 1])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_claim_that_ends_beyond_a_cut_is_not_forgotten_with_the_disk(lost, seed):

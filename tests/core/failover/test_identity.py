@@ -252,6 +252,7 @@ def test_naming_one_member_makes_all_routed_servers_partners(names):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("a", [0, 1])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_long_cut_between_sites_gives_no_duplicate(a, restarts):

@@ -30,6 +30,7 @@ def interrupted_merge(seed):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(6))  # either set has the greater epoch
 def test_a_stale_founder_that_learns_the_new_members_before_their_leases_does_not_allocate(seed):
     swarm = interrupted_merge(seed)

@@ -280,6 +280,7 @@ def test_a_node_with_another_block_size_keeps_off_and_both_sides_report_it(nodes
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("size", "has_disk"), [(32, True), (32, False), (8, True), (2, True)])
 def test_a_node_whose_block_size_is_changed_says_that_its_devices_lose_their_addresses(size, has_disk) -> None:
     mesh = settled(3, [number % 3 for number in range(36)], SMALL)

@@ -142,6 +142,7 @@ def test_a_node_that_starts_in_a_split_leaves_the_island_its_share(is_new, cut_s
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("neighbour", range(3))
 @pytest.mark.parametrize("is_new", [True, False], ids=["joins", "reboots"])
 def test_one_neighbour_protects_all_other_nodes_before_it_has_noticed_the_split(is_new, neighbour):

@@ -46,6 +46,7 @@ class GrowingLan(VirtualLan):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(6))
 def test_either_server_serves_a_new_range_alone_soon_after_its_claim(seed):
     """The balancing of the previous range must not delay that of the next."""

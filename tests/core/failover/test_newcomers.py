@@ -13,6 +13,7 @@ OFFICE, GUEST_S = 0x0A000100, 900
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire join", "join retire", "join", "retire join restart", "retire join kill"])
 def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor, steps):
@@ -99,6 +100,7 @@ def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survi
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("has_timer", [False, True])
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor, has_timer):
@@ -131,6 +133,7 @@ def test_a_replacement_asks_the_survivor_which_hears_that_the_old_server_runs_ag
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize(
     "steps",
@@ -157,6 +160,7 @@ def test_a_replacement_waits_as_long_as_a_survivor_that_has_missed_leases(surviv
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire join", "join retire"])
 def test_a_replacement_does_not_vouch_for_a_survivor_whose_power_was_cut(survivor, steps):
@@ -175,6 +179,7 @@ def test_a_replacement_does_not_vouch_for_a_survivor_whose_power_was_cut(survivo
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize(
     ("steps", "wait_s"),
@@ -194,6 +199,7 @@ def test_a_replacement_that_is_left_alone_waits_no_longer_than_it_must(survivor,
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize(
     ("before", "after"),
@@ -236,6 +242,7 @@ REPLACEMENTS = ["retire", "retire join", "join retire", "retire join restart", "
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", REPLACEMENTS)
 @pytest.mark.parametrize("past", [after_unheard_leases, after_service_alone])
@@ -270,6 +277,7 @@ def test_explain_shows_no_wait_for_a_reservation_that_the_missing_partner_knew(s
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize(
     "steps",
@@ -322,6 +330,7 @@ class OfficeAndGuests(VirtualLan):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire", "retire join", "join retire"])
 @pytest.mark.parametrize("is_clean", [False, True])
@@ -370,6 +379,7 @@ def test_a_claim_does_not_succeed_because_the_survivor_stops_instead_of_consenti
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize(
     "steps",

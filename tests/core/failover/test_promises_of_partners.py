@@ -39,6 +39,7 @@ def visit(lan, rounds, count, at=None):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves(lan, a):
     staying = lan.arrive(10, at=a)
     lan.run_for(5)  # to claim spare addresses again
@@ -50,6 +51,7 @@ def test_a_server_that_restarts_while_the_line_is_down_renews_in_full_and_serves
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_lease_time_that_a_stopped_partner_has_missed_waits_for_that_partner(lan, a, restarts):
     staying = lan.arrive(10)
@@ -101,6 +103,7 @@ def test_a_lease_time_raised_by_option_51_applies_without_waiting_for_a_heartbea
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("noticed_s", [0, 60])
 def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has_stored(lan, a, noticed_s):
     staying = lan.arrive(10, at=a)
@@ -178,6 +181,7 @@ def test_both_stop_at_once_and_return_without_their_sync_link(lan, a, off_s):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_a_server_that_was_declared_down_returns_without_its_sync_link(lan, a):
     staying = lan.arrive(10, at=a)
     take_over(lan, a, 1 - a)
@@ -205,6 +209,7 @@ def test_a_server_that_hears_an_interrupted_partner_does_not_wait(lan, a):
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("had_clients", [False, True])
 def test_two_that_have_declared_each_other_down_meet_on_the_client_link(lan, a, had_clients):
     staying = lan.arrive(6)
@@ -223,6 +228,7 @@ def test_two_that_have_declared_each_other_down_meet_on_the_client_link(lan, a, 
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_the_partner_dies_during_maintenance_and_is_declared_down(lan, a):
     lan.arrive(6)
     lan.stop(a)
@@ -263,6 +269,7 @@ def test_hosts_that_are_reserved_while_the_partner_is_stopped_get_their_addresse
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("history", ["never seen", "released", "leased since"])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_reservation_that_ends_while_the_partner_is_stopped_is_leased_once(lan, a, history, restarts):
@@ -312,6 +319,7 @@ def test_an_ended_reservation_is_free_once_the_partner_knows(lan, a):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("is_heard", [False, True], ids=["dead", "sync link cut"])
 def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
     lan.arrive(6)
@@ -326,6 +334,7 @@ def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("servers", [3])
 def test_visitors_drain_nothing_beside_one_of_three_that_is_stopped(lan, a):
     lan.arrive(6)

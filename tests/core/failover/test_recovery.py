@@ -37,6 +37,7 @@ def lan(lease_s, mode, servers):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 def test_beside_a_stopped_partner_visitors_drain_nothing(lan, a, lease_s):
     staying = lan.arrive(10)
@@ -54,6 +55,7 @@ def test_beside_a_stopped_partner_visitors_drain_nothing(lan, a, lease_s):
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @every_setup
 @pytest.mark.parametrize("is_first", [True, False])
 def test_after_both_were_stopped_either_serves_alone(lan, a, lease_s, is_first):
@@ -100,6 +102,7 @@ def test_the_survivor_remembers_the_stop_after_a_crash(lan, a, lease_s):
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @every_setup
 @pytest.mark.parametrize("is_empty", [False, True])
 def test_a_stopped_server_returns_with_another_disk(lan, a, is_empty):
@@ -126,6 +129,7 @@ def test_a_server_is_stopped_while_its_partner_cannot_commit(lan, a, lease_s):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 def test_a_stopped_server_that_returns_beyond_a_partition_leases_nothing_twice(lan, a, lease_s):
     old = lan.arrive(10)
@@ -140,6 +144,7 @@ def test_a_stopped_server_that_returns_beyond_a_partition_leases_nothing_twice(l
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 @pytest.mark.parametrize("servers", [3])
 def test_one_of_three_stops_and_then_another(lan, a, lease_s):
@@ -160,6 +165,7 @@ def test_one_of_three_stops_and_then_another(lan, a, lease_s):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, lease_s):
     early = {lan.held[client] for client in lan.arrive(4)}
@@ -195,6 +201,7 @@ def test_a_server_that_returns_alone_renews_at_once_and_allocates_within_two_min
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 def test_a_power_cut_of_both_costs_no_wait_once_both_are_back(lan, a, lease_s):
     staying = lan.arrive(6)
@@ -219,6 +226,7 @@ def test_a_restart_does_not_end_the_wait_for_the_partner(lan, a):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 @pytest.mark.parametrize("servers", [3])
 def test_two_stale_servers_of_three_wait_for_the_one_that_carried_on(lan, a):
@@ -241,6 +249,7 @@ def test_two_stale_servers_of_three_wait_for_the_one_that_carried_on(lan, a):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 def test_a_server_that_cannot_commit_is_no_worse_than_a_dead_one(lan, a, lease_s, mode):
     staying = lan.arrive(6)
@@ -289,6 +298,7 @@ def test_both_disks_fill_and_leases_are_still_renewed(lan, a):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 def test_the_repair_of_a_long_partition_causes_no_wait(lan, a, lease_s):
     staying = lan.arrive(10)
@@ -352,6 +362,7 @@ def test_restarts_of_the_survivor_do_not_reset_the_timer(lan, a, lease_s, crashe
 @every_setup
 @pytest.mark.parametrize("gap_s", [0.0005, 0.3, 1.5])
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("servers", [3])
 def test_quick_restarts_of_three_in_turn_are_no_data_loss(lan, a, gap_s):
     staying = lan.arrive(6)
@@ -388,6 +399,7 @@ def test_an_old_snapshot_is_noticed(lan, a, lease_s, partner_restarts):
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @every_setup
 @pytest.mark.parametrize("how", ["kill", "stop"])
 def test_a_lease_released_while_a_server_is_off_stays_released(lan, a, how):
@@ -405,6 +417,7 @@ def test_a_lease_released_while_a_server_is_off_stays_released(lan, a, how):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @every_setup
 @pytest.mark.parametrize("servers", [3])
 def test_peer_down_on_one_of_three_reaches_the_other(lan, a):

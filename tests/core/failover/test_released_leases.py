@@ -60,6 +60,7 @@ def released_after_a_crash(lan):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     "steps", ["return", "restart return", "peer-down return", "restart peer-down restart return", "peer-down lead-time"]
 )
@@ -239,6 +240,7 @@ def test_a_release_in_doubt_frees_nothing_once_the_partner_has_stopped():
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("renewed_for_s", [1, 4 * LEASE_S], ids=["interrupted", "declared down"])
 @pytest.mark.parametrize("servers", [2, 3])
 def test_a_server_that_was_suspended_does_not_undo_a_release(servers, renewed_for_s):
@@ -275,6 +277,7 @@ def test_a_member_that_passes_on_a_suspended_servers_lease_does_not_undo_a_relea
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(40))
 def test_members_agree_on_a_release_in_whatever_order_they_hear_of_a_restored_lease(seed):
     lan = VirtualLan(3, seed=seed, lease_time_s=300)
@@ -353,6 +356,7 @@ def released_during_a_stop(servers=2):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("stopped_s", [0, LEASE_S / 2])
 @pytest.mark.parametrize("servers", [2, 3])
 def test_an_address_released_during_a_clean_stop_is_free_once_the_partner_is_back(servers, stopped_s):

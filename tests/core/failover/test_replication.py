@@ -179,6 +179,7 @@ def test_a_block_that_a_non_member_had_meanwhile_is_held_when_it_is_adopted() ->
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(12))
 def test_replicas_converge_despite_loss_and_reordering(seed: int) -> None:
     swarm = claimed(4, seed=seed)

@@ -50,6 +50,7 @@ def longest_wait_s(devices):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("sick", [0, 1])
 @pytest.mark.parametrize("fault", [each for each in FAULTS if each != "long pauses"])
 def test_newcomers_get_the_free_addresses_of_a_sick_partner(fault, sick):
@@ -289,6 +290,7 @@ def test_a_slow_disk_delays_an_ack_by_one_commit_and_the_renewal_has_the_full_ti
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("sync_s", [2.5, 7])
 @pytest.mark.parametrize("slow", [0, 1])
 def test_a_slow_server_serves_its_free_addresses_and_the_devices_that_reach_only_it(slow, sync_s):
@@ -385,6 +387,7 @@ def test_a_partner_that_was_down_does_not_lease_the_slow_servers_addresses_again
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("fault", ["slow disk", "long pauses", "lossy cable"])
 def test_a_mesh_serves_newcomers_and_the_roamers_of_a_sick_node(fault):
     mesh = AilingMesh(4, lease_time_s=120)
@@ -404,6 +407,7 @@ def test_a_slow_server_without_a_partner_serves_its_devices(nodes):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("full_disks", [(0,), (0, 1)])
 @pytest.mark.parametrize("kind", [AilingLan, AilingMesh])
 def test_known_devices_outlast_full_disks_and_a_restart(kind, full_disks):

@@ -37,6 +37,7 @@ class Routers(VirtualLan):
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("known", [0, 4, 70])
 @pytest.mark.parametrize("active", [0, 1])
 @pytest.mark.parametrize("end", [Routers.kill, Routers.stop])

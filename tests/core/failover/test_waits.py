@@ -70,6 +70,7 @@ def test_a_server_with_a_corrupt_store_neither_allocates_nor_refuses_until_its_p
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("quiet_s", [0, 1000])
 @pytest.mark.parametrize("evidence", ["damage", "named peer", "beacon"])
 def test_a_server_that_has_forgotten_leaves_new_clients_to_a_partner_for_as_long_as_that_serves(evidence, quiet_s):
@@ -123,6 +124,7 @@ def test_a_server_whose_frames_are_lost_leaves_all_clients_to_the_partner_that_h
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("then", ["", "restart", "verdict, restart"])
 @pytest.mark.parametrize("end", ["time", "repair"])
 def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_partner(then, end):
@@ -268,6 +270,7 @@ def test_hosts_that_are_reserved_in_the_share_of_a_dead_partner_get_other_addres
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("verdict", [FaultyLan.declare_down, FaultyLan.retire])
 def test_a_verdict_on_a_stopped_partner_withholds_nothing_that_it_has_handed_over(verdict, restarts):

@@ -138,6 +138,7 @@ def test_two_mesh_nodes_on_one_client_network_serve_through_a_death():
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("hosts", [(1, 1, 1, 2), (2, 3, 1, 1)])
 def test_a_node_that_joins_in_a_split_gives_no_duplicate_beside_differing_addresses(hosts, seed):

@@ -70,6 +70,7 @@ SPLITS = {
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("split", SPLITS)
 def test_both_servers_name_the_other_and_the_cause_until_it_is_repaired(split):
     settings, cut, causes = SPLITS[split]
@@ -180,6 +181,7 @@ def test_one_client_that_names_the_server_of_its_last_network_is_no_sign():
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     "settings",
     [

@@ -121,6 +121,7 @@ def test_a_client_that_roams_keeps_its_address_at_a_round_trip_of_500_ms(seed) -
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("nodes", [2, 5])
 def test_at_20_percent_loss_99_of_100_joining_nodes_own_a_block_and_serve_within_30_seconds(nodes) -> None:
     slow = 0

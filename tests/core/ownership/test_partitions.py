@@ -42,6 +42,7 @@ def test_an_exhausted_partitioned_swarm_claims_no_block_twice() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("seed", "delay_s"), [(0, 0.0), (1, 0.0), (2, 1.0), (3, 1.0)])
 def test_an_undetected_partition_causes_no_duplicate_claims(seed: int, delay_s: float) -> None:
     """Clients arrive before any peer is overdue."""
@@ -83,6 +84,7 @@ def try_lease(swarm: VirtualSwarm, node: int, client: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("seed", "partition_s"), list(enumerate([1.5, 3.0, 4.5, 6.0, 7.5, 9.0, 10.5])))
 def test_healing_during_an_inquiry_causes_no_duplicate_claims(seed: int, partition_s: float) -> None:
     """The reconnected peer missed the earlier inquiries."""
@@ -101,6 +103,7 @@ def test_healing_during_an_inquiry_causes_no_duplicate_claims(seed: int, partiti
 
 @pytest.mark.parametrize(("seed", "partition_at_s"), list(enumerate([0.2, 0.5, 0.8, 1.1, 1.7, 2.3])))
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_a_partition_during_an_inquiry_causes_no_duplicate_addresses(seed: int, partition_at_s: float) -> None:
     """A node avoids an inquired block of its own share, because the other side may now own it."""
     swarm = small_swarm(26, seed, settles_s=20)
@@ -123,6 +126,7 @@ def test_a_partition_during_an_inquiry_causes_no_duplicate_addresses(seed: int, 
 
 @pytest.mark.parametrize(("seed", "loses_multicasts"), [(0, False), (1, False), (2, True), (3, True)])
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 def test_a_node_whose_messages_are_lost_causes_no_duplicate_addresses(seed: int, loses_multicasts: bool) -> None:
     """On a one-way link, the node sees no peer as missing."""
     swarm = small_swarm(26, seed, settles_s=20)

@@ -133,6 +133,7 @@ def in_outages(*outages):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @in_outages(*OUTAGES, "retired", "alone", "own-disk", "other-disk")
 def test_just_the_reservations_that_wait_say_so(site, outage):
     site.arrive(6)
@@ -153,6 +154,7 @@ def test_just_the_reservations_that_wait_say_so(site, outage):
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @in_outages(*OUTAGES)
 @pytest.mark.parametrize(
     ("address", "way"),
@@ -187,6 +189,7 @@ def test_a_printer_is_swapped(site, outage, address, way):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @in_outages(*OUTAGES, "alone")
 @pytest.mark.parametrize("has_expired", [False, True])
 def test_dynamic_leases_give_way_to_reservations(site, outage, has_expired):
@@ -199,6 +202,7 @@ def test_dynamic_leases_give_way_to_reservations(site, outage, has_expired):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @in_outages(*OUTAGES)
 def test_released_addresses_go_to_new_clients(site, outage):
     site.edit("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.100-10.0.0.105"])
@@ -215,6 +219,7 @@ def test_released_addresses_go_to_new_clients(site, outage):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("outage", OUTAGES)
 def test_prefixes_are_reserved_and_moved(site, outage):
     (taken,) = site.client(kinds=(PD,)).boot()
@@ -228,6 +233,7 @@ def test_prefixes_are_reserved_and_moved(site, outage):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("outage", [*OUTAGES, "alone"])
 def test_a_moved_range_is_usable_at_the_printed_time(site, outage):
     site.suffer(outage)

@@ -117,6 +117,7 @@ def failed_renewals(lan):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", [0, *(pytest.param(x, marks=pytest.mark.slow) for x in range(1, SEEDS))])
 def test_after_random_edits_the_preview_agrees_with_the_renewals(lived_in, seed):
     rng = random.Random(seed)

@@ -96,6 +96,7 @@ def test_a_global_range_moves_that_of_its_subnet(network, attic):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("text", "warning"),
     [

@@ -222,6 +222,7 @@ def assert_verdicts_hold(site):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", SEEDS)
 def test_verdicts_agree_with_what_devices_get(site, seed, monkeypatch, tmp_path):
     monkeypatch.setattr(queries, "STATUS_TTL_S", 0)
@@ -326,6 +327,7 @@ def test_a_dead_partners_addresses_come_at_the_named_time_without_a_command(site
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("timer", [{}, {"peer_down_after_s": 400}])
 @pytest.mark.parametrize("past", ["crash", "stop", "crash during a stop"])
 def test_a_survivor_without_addresses_names_the_time_of_the_takeover(past, timer):

@@ -111,6 +111,7 @@ def befall(lan, known, rng):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_the_verdict_agrees_with_what_devices_get(layout, seed):

@@ -67,6 +67,7 @@ class MonitoredPair:
         assert result.returncode == 0, result.stdout + result.stderr
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(("clients", "lease_time_s"), [(0, 300), (10, 300), (10, 12 * 3600), (90, 12 * 3600)])
 def test_a_healthy_pair_raises_no_alert(tmp_path: Path, clients: int, lease_time_s: int) -> None:
     pair = MonitoredPair(tmp_path, clients, lease_time_s=lease_time_s)

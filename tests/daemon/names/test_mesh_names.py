@@ -118,6 +118,7 @@ def make_mesh(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("count", [4, pytest.param(8, marks=pytest.mark.slow)])
 def test_renewals_cost_each_node_one_notice_in_five_minutes(make_mesh, count):
     mesh = make_mesh(count, replicas=2)

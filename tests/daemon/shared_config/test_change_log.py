@@ -175,6 +175,7 @@ def test_no_version_freezes_the_configuration(cluster: Cluster, ahead: int, is_s
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("value", ["{", "null", "{}", "[1, 2, 3]", '["a", "b", {"k": [1, 2]}]', "[" * 9999, "1e999"])
 @pytest.mark.parametrize("key", ["change 1", f"label {PHONE}", "dhcp.lease-time", "options.x", "subnet x", "deny x\n["])
 def test_a_malformed_record_stops_no_command(cluster: Cluster, key: str, value: str) -> None:

@@ -61,6 +61,7 @@ def test_omitted_settings_stay_and_empty_ones_go(cluster):
 
 
 @pytest.mark.first_case_quick
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("body", "message"),
     [

@@ -85,6 +85,7 @@ def test_a_bad_label_is_refused_at_its_line(cluster, line, message):
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize(
     ("method", "path", "body"),
     [

@@ -42,6 +42,7 @@ KINDS = ("discover", "selecting", "rebooting", "renewing", "without address", "d
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("kind", KINDS)
 def test_existing_clients_keep_their_addresses_during_a_flood(kind: str) -> None:
     segment = Segment(Policy(rapid_commit=True), pool=SMALL, lease_time_s=LEASE_S)

@@ -286,6 +286,7 @@ def test_an_unleased_reserved_address_is_obtained_from_the_block_owner() -> None
 
 
 @pytest.mark.slow
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("jitter_s", [0.001, 0.1])
 def test_a_host_gets_a_new_reservation_whichever_starting_node_wins_its_block(jitter_s: float) -> None:
     """The host's node sets the address aside, and loses the block before it can send the offer."""
