@@ -54,7 +54,7 @@ class Restorer(Component):
             for stored in event.replica_sets
             if any(member.node == SELF and member.state != DOWN for member in stored.members)
         }
-        is_alone = not event.peers and not self._context.config.is_mesh_node
+        is_alone = not event.peers and not self._sharing.is_shared
         self._leases.begin_restoring()
         for index in {**claims, **sets, **rows}:
             if pool.has_block(index) and self._table.state(index) is BlockState.FREE:
