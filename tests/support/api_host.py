@@ -87,7 +87,10 @@ def lease(swarm: VirtualSwarm, node: int, number: int, hostname: bytes = b"") ->
 
     (offer,) = swarm.client_sends(node, message(c.DISCOVER))
     wanted = offer.yiaddr.to_bytes(4, "big")
-    (ack,) = swarm.client_sends(node, message(c.REQUEST, o50=wanted, o54=SERVER_ID.to_bytes(4, "big")))
+    before = len(swarm.answers)
+    if not swarm.client_sends(node, message(c.REQUEST, o50=wanted, o54=SERVER_ID.to_bytes(4, "big"))):
+        swarm.run_for(0.1)  # the ACK of a long lease waits for a replica
+    (ack,) = (answer.message for answer in swarm.answers[before:])
     assert ack.message_type == c.ACK
     return str(IPv4Address(ack.yiaddr))
 

@@ -114,7 +114,7 @@ def with_location(
     explained: replies.LocalExplanation, clients: Iterable[Row], clients6: Iterable[Row] = ()
 ) -> replies.Explanation:
     """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
-    leases = [row for row in clients if row["node"] is not None or row.get("lessor")]
+    leases = [row for row in clients if row["state"] == "leased" or row["node"] is not None or row.get("lessor")]
     leases6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
     locations = [_location(row) for row in (*leases, *leases6) if not row.get("former_host")]
     # The daemon marks the sentences that are true only if no node has a running lease for the client.
@@ -141,8 +141,9 @@ def _location(row: Row) -> str:
         state = _KEPT if row["state"] == "kept" else row["state"]
         return f"{row['address']} was last leased to {who}; that lease is {state}."
     if row["node"] is None:
-        lessor = row.get("lessor_name") or row["lessor"]
-        return f"{who} has {row['address']} from {lessor}, which does not report the client's location."
+        lessor = row.get("lessor_name") or row.get("lessor")
+        origin = f" from {lessor}" if lessor else ""
+        return f"{who} has {row['address']}{origin}. Where it last renewed its lease is unknown."
     since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
     heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"
     return f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}."

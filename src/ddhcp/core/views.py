@@ -203,7 +203,7 @@ class Sighting:
     """The location of a lease's client.
 
     ``node``: where it last renewed, b"" for this node. ``since``: when it arrived there. ``heard_at``: its last
-    renewal. Times before this node's start are None.
+    renewal there. Unknown times are None. Without ``heard_at``, the client may have moved on.
     """
 
     node: NodeIdentity

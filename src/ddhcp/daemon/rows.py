@@ -129,6 +129,8 @@ def lease_row(
     owner, None for this node. ``node``: name or address of the node that has served the client for ``there_s``
     seconds.
     """
+    if seen is not None and lease.state == "leased" and not inspect.locates(seen):
+        seen = None
     serving_peer = seen.node if seen is not None and seen.node != inspect.address else NO_PEER
     name_of = inspect.name_of
     serving_node = (seen.node or inspect.address) if seen is not None else NO_PEER

@@ -14,6 +14,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ddhcp.control_protocol.client_search import with_vendor
+from ddhcp.control_protocol.explanation import with_location
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.identity.peer import HELLO_ATTEMPTS
@@ -204,7 +206,8 @@ def test_a_lease_shows_the_node_to_which_its_client_roamed(host: Host) -> None:
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
     renew(1, 70)
     assert host.ask("leases")["leases"][0]["at"] == "fe80::2"  # type: ignore[index]
-    assert "network of the server at fe80::2" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
+    rows = [with_vendor(row) for row in host.ask("leases")["leases"]]
+    assert "been at fe80::2" in " ".join(with_location(host.ask("explain", subject=address), rows)["because"])
     renew(0, 71)
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
 

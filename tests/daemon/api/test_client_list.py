@@ -66,7 +66,7 @@ def test_a_dead_nodes_clients_are_listed_from_replicas(cluster: VirtualCluster) 
     while answer["nodes"]["waiting"]:  # type: ignore[index]
         answer = cluster.ask(0)
     phone = rows(answer)["phone"]
-    assert (phone["address"], phone["lessor_name"], phone["node"]) == (address, "cellar", None)
+    assert (phone["address"], phone["lessor_name"], phone["node"]) == (address, "cellar", "cellar")
 
 
 def test_a_node_that_does_not_share_its_leases_is_reported_as_private(cluster: VirtualCluster) -> None:

@@ -19,6 +19,7 @@ from ..authority.partners import Partners
 from ..compat.capabilities import plan_differs
 from ..effects import ProlongLease
 from ..errors import require
+from ..instants import LONG_AGO
 from ..ipv6.binding import Binding6
 from ..pool import FIRST_SLOT
 from ..replication.replica_selection import ReplicaSelector
@@ -175,6 +176,9 @@ class Granting(Component):
         has_moved = lease.place != place
         if has_moved:
             self._publisher.report_location(lease, place, now)
+        elif lease.placed_at == LONG_AGO:  # the client may be back from a node that only the block's owner knows of
+            has_moved = self._context.pool.index_of(address) not in self._table.ours
+        lease.placed_at = now
         slack_s = self._context.config.renewal_slack_s
         is_changed = lease.is_unsaved() or granted_s > lease.granted_s
         if step:  # no mere renewal: a new version of the record, which is stored and sent at once

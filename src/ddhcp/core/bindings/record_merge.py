@@ -241,6 +241,7 @@ class RecordMerger(Component):
             is_age_of_binding = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
             lease.since = now - record.age_s if is_age_of_binding else None
             lease.place = sender
+            lease.placed_at = LONG_AGO
         self._copy_details(lease, record, sender, now)
         if state is LEASED:
             lease.cover(record.remaining_s, self._slack_s(record))
@@ -262,6 +263,7 @@ class RecordMerger(Component):
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         is_expiry_known = expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant
         if was_running and is_expiry_known:
+            self._doubt_place(lease, record, granted_at)
             if has_new_stamp:
                 self._publisher.save(lease.address)
             return
@@ -301,7 +303,25 @@ class RecordMerger(Component):
         """Copy the client's details, the time of its last renewal and its location from a record."""
         relay_info, ipv6 = read_relay_field(record.address, lease.identity, record.relay_info)
         lease.describe(record.hostname, relay_info, ipv6, record.fqdn_flags, record.term_s)
+        granted_at = now - record.granted_ago_ms / 1000
         if record.flags & wire.IS_CONFIRMED:
-            lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)
-        if record.flags & wire.IS_OWN_GRANT and lease.place != sender:
+            lease.renewed_at = max(lease.renewed_at, granted_at)
+        if record.flags & wire.IS_OWN_GRANT:
+            self._place_at_sender(lease, sender, granted_at, now)
+        else:
+            self._doubt_place(lease, record, granted_at)
+
+    def _place_at_sender(self, lease: Lease, sender: NodeIdentity, granted_at: float, now: float) -> None:
+        """Note that a client has renewed at a member. After a split, that news may be older than this node's."""
+        is_placed = lease.placed_at > self._context.absence.clock_resumed_at
+        if is_placed and granted_at < lease.placed_at - ROUNDING_S:
+            return
+        if lease.place != sender:
             self._publisher.report_location(lease, sender, now)
+        is_latest = is_placed or granted_at >= lease.renewed_at - ROUNDING_S
+        lease.placed_at = granted_at if is_latest else LONG_AGO
+
+    def _doubt_place(self, lease: Lease, record: AddressRecord, granted_at: float) -> None:
+        """When a member has granted a later renewal whose place is not taken from it, the client may be anywhere."""
+        if record.flags & wire.HAS_GRANTED and granted_at > lease.placed_at + ROUNDING_S:
+            lease.placed_at = LONG_AGO

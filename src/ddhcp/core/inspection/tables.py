@@ -370,8 +370,28 @@ class Inspection(Component):
         if lease is None:
             return Sighting(NO_PEER, None, None)
         since = max(lease.moved_at, LONG_AGO if lease.since is None else lease.since)
-        renewed_at = lease.renewed_at
-        return Sighting(lease.place, since if since > LONG_AGO else None, renewed_at if renewed_at > LONG_AGO else None)
+        placed_at = lease.placed_at
+        return Sighting(lease.place, since if since > LONG_AGO else None, placed_at if placed_at > LONG_AGO else None)
+
+    def locates(self, seen: Sighting) -> bool:
+        """Return whether a sighting says where a client is. Outside a mesh, any server with its lease serves it."""
+        return seen.heard_at is not None or not self.is_mesh_node
+
+    def was_last_granted_here(self, address: Address) -> bool:
+        """Return whether this node has granted the latest renewal that it knows of, directly or for another node."""
+        lease = self._leases.at(address)
+        return lease is not None and lease.placed_at == lease.granted_at > LONG_AGO
+
+    def silent_nodes(self, now: float) -> set[NodeIdentity]:
+        """Return the peers that are not up, apart from failover partners."""
+        has_carrier = self._context.has_carrier
+        others = [peer for peer in self._peers if not peer.partner_address]
+        return {peer.address for peer in others if _state_of(peer, now, has_carrier=has_carrier) != "up"}
+
+    def renewed_at(self, address: Address) -> float | None:
+        """Return when any node last granted the lease of ``address``, if that is known."""
+        lease = self._leases.at(address)
+        return lease.renewed_at if lease is not None and lease.renewed_at > LONG_AGO else None
 
     def copied_from(self, address: Address) -> NodeIdentity:
         """Return the node that announces the block of a replicated address, b"" if there is none."""

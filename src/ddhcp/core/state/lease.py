@@ -65,13 +65,15 @@ class Lease:
     ``renewed_at``: the last grant by any member. ``granted_at``: the last grant by this process.
     ``acked_s``: the length of that grant; 0 if the expiry has since been set in another way.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
+    ``placed_at``: when it renewed there. LONG_AGO if ``place`` is only an assumption: the store does not keep places,
+    and a member's record does not name the node that has forwarded a renewal.
     ``ending``: whether the binding was released, and who has agreed to its end.
     """
 
     __slots__ = (
         "acked_s", "address", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at", "granted_s", "held_until",
-        "hostname", "identity", "ipv6", "is_pending", "moved_at", "peer_stamps", "place", "relay_info", "renewed_at",
-        "scheduled_at", "since", "stamp", "state", "term_s",
+        "hostname", "identity", "ipv6", "is_pending", "moved_at", "peer_stamps", "place", "placed_at", "relay_info",
+        "renewed_at", "scheduled_at", "since", "stamp", "state", "term_s",
     )  # fmt: skip
 
     def __init__(self, address: Address, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
@@ -92,7 +94,7 @@ class Lease:
         self.stamp = 0
         self.peer_stamps = b""
         self.since: float | None = None
-        self.renewed_at = self.granted_at = self.moved_at = LONG_AGO
+        self.renewed_at = self.granted_at = self.moved_at = self.placed_at = LONG_AGO
         self.place = SELF
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 

@@ -21,6 +21,7 @@ from ...core.ipv6.prefix import Prefix
 from ...core.records import StoredLease
 from ...core.views import Sighting
 from ...dhcp import keys
+from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings.addresses import read_mac
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.lease_details import lease_of
@@ -99,14 +100,34 @@ class ClientList:
         return page
 
     def _place(self, client: AnyClient, now: float) -> bytes:
-        """Return the node that serves a client; b"" if the lease has ended, or is only known from a replica."""
+        """Return the node that serves a client; b"" if the lease has ended, or its place is unknown."""
         inspect = self._node.inspect
         if _state(client) != "leased":
             return b""
-        if isinstance(client, ReportedLease):
-            has_expired = client.at + client.client.left_s <= now  # a silent node's last report is kept
-            return b"" if has_expired else client.client.at or client.source
-        return b"" if inspect.lease(client.address) is None else inspect.place(client.address) or inspect.address
+        source, seen = self._last_seen(client)
+        if isinstance(source, ReportedLease) and source.at + source.client.left_s <= now:
+            return b""  # a silent node's last report is kept
+        if seen is None or not inspect.locates(seen):
+            return b""
+        return seen.node or inspect.address
+
+    def _last_seen(self, client: AnyClient) -> tuple[AnyClient, Sighting | None]:
+        """Decide where a client is, for every list, count and explanation. Also return the source that knows best."""
+        inspect = self._node.inspect
+        if isinstance(client, StoredLease):
+            here = inspect.sighting(client.address)
+            is_mere_copy = here.heard_at is None and inspect.lease(client.address) is None
+            return client, None if is_mere_copy else here
+        report = client.client
+        serving_node = report.at or client.source
+        seen = Sighting(serving_node, _timestamp(client.at, report.since_s), _timestamp(client.at, report.heard_s))
+        here = inspect.sighting(report.address)
+        # A replica that renews a lease tells the owner only after a while.
+        replica = inspect.record(report.address) if _is_later(here, seen) else None
+        is_running = replica is not None and replica.state == report.state == "leased"
+        if replica is not None and is_running and replica.identity == self._lease(client).identity:
+            return replica, here
+        return client, seen
 
     def running(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return the running leases among ``limit`` clients from address ``first``, and the next address."""
@@ -203,21 +224,25 @@ class ClientList:
         return inspect.leases(first, limit, is_listed, copies=True, ipv6=self._ipv6)
 
     def _row(self, client: AnyClient, now: float) -> replies.AnyLease:
+        inspect = self._node.inspect
+        source, seen = self._last_seen(client)
         if isinstance(client, StoredLease):
-            return self._leases.row(client, is_replica=self._node.inspect.lease(client.address) is None)
-        report = client.client
-        lease = self._lease(client)
-        serving_node = report.at or client.source
-        seen = Sighting(serving_node, _timestamp(client.at, report.since_s), _timestamp(client.at, report.heard_s))
-        replica = self._node.inspect.record(report.address)
-        if replica is not None and replica.identity == lease.identity and replica.state == lease.state == "leased":
-            here = self._node.inspect.sighting(report.address)
-            if _is_later(here, seen):  # a replica that renews a lease tells the owner only after a while
-                lease = replica
-                seen = here
-        return lease_row(
-            lease, self._pool, now, name=report.name, seen=seen, owner=client.source, inspect=self._node.inspect
-        )
+            name = self._leases.names().of(client)
+            is_replica = inspect.lease(client.address) is None
+            block = inspect.block_at(client.address, now) if is_replica else None
+            owner = NO_PEER if block is None else block.owner_address
+        else:
+            name = client.client.name
+            owner = self._owner(client, now)
+        return lease_row(self._lease(source), self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect)
+
+    def _owner(self, client: ReportedLease, now: float) -> NodeIdentity:
+        """Return the owner of a reported lease. A node also reports the leases that it renews for a silent owner."""
+        result = self._lease_query.result
+        if result is None or not result.missing:
+            return client.source
+        block = self._node.inspect.block_at(client.client.address, now)
+        return block.owner_address if block is not None and block.owner_address in result.missing else client.source
 
     def _lease(self, client: AnyClient) -> StoredLease:
         """Return a client's lease, converting a peer's report.
@@ -272,9 +297,9 @@ def _is_newer(replica: StoredLease, listed: AnyClient | None) -> bool:
 
 
 def _is_later(sighting: Sighting, reported: Sighting) -> bool:
-    if sighting.heard_at is None or reported.heard_at is None:
+    if sighting.heard_at is None:
         return False
-    return sighting.heard_at > reported.heard_at + SAME_RENEWAL_S
+    return reported.heard_at is None or sighting.heard_at > reported.heard_at + SAME_RENEWAL_S
 
 
 def _state(client: AnyClient) -> str:

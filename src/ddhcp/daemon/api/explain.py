@@ -174,7 +174,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     elif is_excluded:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif known is not None:
-        because += _describe_lease_and_location(known, inspect, now)
+        because.append(_describe_ipv4_lease(known, now))
     else:
         because += _describe_unleased(
             inspect, address, block, now, is_withheld=bool(withheld), has_host=host is not None
@@ -219,7 +219,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     block = inspect.block_at(lease.address, now) if lease is not None else None
     if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
     if (known := known_lease(inspect, chaddr)) is not None:
-        because += _describe_lease_and_location(known, inspect, now) + _describe_subnet(node, known.address, now)
+        because += [_describe_ipv4_lease(known, now), *_describe_subnet(node, known.address, now)]
     else:
         if_nowhere.append(f"This server has no lease of {mac_text(chaddr)}.")
         accepted = [dotted(each) for each in node.config.policy.accepted_servers if isinstance(each, int)]
@@ -357,23 +357,12 @@ def _claim_time(block: BlockView) -> str:
     return "without an end" if is_endless(block.timeout_s) else f"for another {duration(block.timeout_s)}"
 
 
-def _describe_lease_and_location(lease: StoredLease, inspect: Inspection, now: float) -> list[str]:
-    return describe_lease(lease, dotted(lease.address), holder_text(lease), inspect, now)
+def _describe_ipv4_lease(lease: StoredLease, now: float) -> str:
+    return describe_lease(lease, dotted(lease.address), holder_text(lease), now)
 
 
-def describe_lease(lease: StoredLease, address: str, who: str, inspect: Inspection, now: float) -> list[str]:
-    """Describe the state of a lease and where its client is. ``address``, ``who``: what to call them."""
-    state = _describe_state(lease, address, who, now)
-    place = inspect.place(lease.address)
-    if not place or lease.state != "leased":
-        return [state]
-    where = node_text(inspect, place)
-    if inspect.client_address(place):  # a partner is on the same network
-        return [state, f"The client was last served by {where}."]
-    return [state, f"The client was last seen on the network of {where}."]
-
-
-def _describe_state(lease: StoredLease, address: str, who: str, now: float) -> str:
+def describe_lease(lease: StoredLease, address: str, who: str, now: float) -> str:
+    """Describe the state of a lease. ``address``, ``who``: what to call them. ``client_list.py`` knows the place."""
     left_s = lease.expires_at - now
     left = duration(max(0.0, left_s))
     match lease.state:

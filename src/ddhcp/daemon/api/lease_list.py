@@ -38,9 +38,9 @@ class LeaseList:
         self._clock = clock
         self.names = names
 
-    def row(self, lease: StoredLease, *, is_replica: bool = False) -> replies.AnyLease:
-        """Convert a lease to an API row. ``is_replica``: the lease belongs to a peer's address block."""
-        return self._rows([lease], is_replica=is_replica)[0]
+    def row(self, lease: StoredLease) -> replies.AnyLease:
+        """Convert one of this node's own leases to an API row."""
+        return self._rows([lease], is_replica=False)[0]
 
     def _rows(self, leases: list[StoredLease], *, is_replica: bool) -> list[replies.AnyLease]:
         inspect = self._node.inspect

@@ -231,7 +231,7 @@ class LeaseQuery:
         """Add a lease reported by a peer to the query result, keeping one lease per address."""
         address = reply.client.address
         before = self._clients.get(address)
-        if before is not None and _precedence(reply) <= _precedence(before):
+        if before is not None and _precedence(reply, self._began_at) <= _precedence(before, self._began_at):
             return
         self._clients[address] = reply
         if reply.client.state in ENDED_STATES:
@@ -247,6 +247,7 @@ class LeaseQuery:
             self._is_truncated = True
 
 
-def _precedence(reply: ReportedLease) -> tuple[bool, float]:
-    """Order the leases that several nodes report for one address: an active one wins, then the latest."""
-    return reply.client.state == "leased", reply.at
+def _precedence(reply: ReportedLease, round_began_at: float) -> tuple[bool, bool, float]:
+    """Order the reports of one address: an active lease wins, then one of this round, then the latest renewal."""
+    heard_at = reply.at - reply.client.heard_s  # an unknown age is the greatest
+    return reply.client.state == "leased", reply.at >= round_began_at, heard_at

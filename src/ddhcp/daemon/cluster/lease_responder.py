@@ -32,7 +32,7 @@ class LeaseResponder:
 
     def page(self, request: ClientsRequest, now: float) -> ClientsReply:
         """Return as many leases as fit in one message, and the start of the next page."""
-        leases, following = self._node.inspect.leases(request.first, _PAGE_LEASES, ipv6=request.first >= FIRST_SLOT)
+        leases, following = self._reported(request.first, now)
         clients: list[Client] = []
         space = CLIENTS_BYTES
         for lease in leases:
@@ -45,6 +45,27 @@ class LeaseResponder:
                 break
             clients.append(client)
         return ClientsReply(request.number, tuple(clients), following or 0)
+
+    def _reported(self, first: int, now: float) -> tuple[list[StoredLease], int | None]:
+        """Return a page of this node's own leases, and of those that it renews for a silent owner.
+
+        Until the takeover, no other node could tell where the latter's clients have gone.
+        """
+        inspect = self._node.inspect
+        ipv6 = first >= FIRST_SLOT
+        own, next_own = inspect.leases(first, _PAGE_LEASES, ipv6=ipv6)
+        silent = inspect.silent_nodes(now)
+        if not silent:
+            return own, next_own
+
+        def stands_in(lease: StoredLease) -> bool:
+            is_renewed_here = lease.state == "leased" and inspect.was_last_granted_here(lease.address)
+            return is_renewed_here and inspect.copied_from(lease.address) in silent
+
+        copies, next_copy = inspect.leases(first, _PAGE_LEASES, stands_in, copies=True, ipv6=ipv6)
+        following = min(filter(None, (next_own, next_copy)), default=None)
+        leases = [lease for lease in (*own, *copies) if following is None or lease.address < following]
+        return sorted(leases, key=lambda lease: lease.address), following
 
     def active(self, address: Address, now: float) -> Client | None:
         """Return the active lease of an address, if this node has one."""

@@ -208,7 +208,7 @@ class LocalLeases:
         label = host_label(configured or lease.hostname)
         if label is None:
             return None
-        renewed_at = self._node.inspect.sighting(lease.address).heard_at
+        renewed_at = self._node.inspect.renewed_at(lease.address)
         address: int = lease.address  # the IPv6 address itself replaces a slot
         mac = lease.chaddr
         client_id = keys.distinct_client_id(lease.identity)

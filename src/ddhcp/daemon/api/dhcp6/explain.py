@@ -102,7 +102,7 @@ class Explainer:
                 left = duration(max(0.0, lease.expires_at - now))
                 because.append(f"{client} has made this address itself, and registered it for {left}.")
                 return _of_address(leased, because, decisions=[])
-            because += describe_lease(lease, holder.text, client, node.inspect, now)
+            because.append(describe_lease(lease, holder.text, client, now))
         if hosts:
             because += why_reserved_is_withheld(node.inspect, slot, str(leased), now)
         else:
@@ -145,7 +145,7 @@ class Explainer:
             return withheld
         if is_listed6(holder, host):  # the host itself has the lease
             return withheld
-        return describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", inspect, now) + withheld
+        return [describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", now), *withheld]
 
     def _outside(self, wanted: Prefix) -> str:
         """Say why an address or prefix is not among those that this server leases."""
