@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from support import releases
+from support import mesh_guide, releases
 
 RECURSIVE = "it runs this very test"
 WHEEL_FILE = "./ddhcp-0.11.0-py3-none-manylinux_2_36_x86_64.whl"
@@ -15,7 +15,8 @@ SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
 ANSIBLE = "tests/netns/test_automation.py takes it from the page and runs it against a pair"
 CLUSTER = "it needs a cluster; tests/netns/test_automation.py gives the manifest to an API server"
 RECIPE = "tests/netns/test_mesh_recipe.py takes it from the mesh guide and runs it"
-RADIO = "it needs a radio"
+RADIO = "tests/emulated/test_mesh_guide.py takes it from the mesh guide and runs it on simulated radios"
+UNPACKED = "it needs the Internet; tools/unpack provides the programs"
 TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 
 # Skipped commands.
@@ -23,7 +24,7 @@ NOT_RUN = {
     "/ip dhcp-server lease print terse file=leases": "it needs RouterOS",
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
     "ddhcp init --ipv6": "tests/docs/setup/how-to/ipv6.sh makes its pair with that flag",
-    "apt install batctl dnsmasq hostapd iw nftables": "it needs the Internet; tools/unpack provides the programs",
+    "apt install batctl dnsmasq hostapd iputils-ping iw keepalived nftables wpasupplicant": UNPACKED,
     "cp -r packaging/examples/mesh-node/etc packaging/examples/mesh-node/usr /": RECIPE,
     "sed -i 's/^NODE=.*/NODE=7/' /etc/default/mesh-node": RECIPE,
     "systemctl enable --now mesh-node": RECIPE,
@@ -31,6 +32,10 @@ NOT_RUN = {
     "cp packaging/examples/mesh-node/hostapd.conf /etc/hostapd": RADIO,
     "systemctl unmask hostapd": RADIO,
     "systemctl enable --now hostapd": RADIO,
+    **dict.fromkeys(mesh_guide.block("YOUR PASSPHRASE").splitlines(), RADIO),
+    **dict.fromkeys(mesh_guide.block("ap_isolate").splitlines(), RADIO),
+    **dict.fromkeys(mesh_guide.block("UPLINK=yes").splitlines(), RECIPE),
+    **dict.fromkeys(mesh_guide.block("mesh-node.saved").splitlines(), RECIPE),
     "ddhcp init --mesh -c anygw -i br-client": RECIPE,
     "ddhcp join --mesh -c anygw -i br-client ddhcp1.TOKEN": RECIPE,
     "sed -i 's/^NODE=.*/NODE=8/' /mnt/etc/default/mesh-node": RECIPE,

@@ -9,6 +9,7 @@ PROGRAMS = "/opt/programs"  # where a machine must show UNPACKED; a unit with Pr
 _PACKAGED_FILES = (
     "etc/default/dnsmasq", "etc/dnsmasq.conf", "etc/dnsmasq.d", "usr/share/dnsmasq", "etc/nftables.conf",
     "usr/lib/systemd/system/dnsmasq.service", "usr/lib/systemd/system/nftables.service",
+    "etc/hostapd", "usr/lib/systemd/system/hostapd.service",
 )  # fmt: skip
 
 
@@ -16,7 +17,7 @@ def install(machine: Machine) -> None:
     """Install into a machine that has not booted yet. What tools/unpack has left out, this host has installed."""
     if names := [name for name in _PACKAGED_FILES if (UNPACKED / "root" / name).exists()]:
         run("env", "-C", str(UNPACKED / "root"), "cp", "-r", "--parents", *names, str(machine.root))
-    for name in ("batctl", "bridge", "dnsmasq", "ip", "nft"):
+    for name in ("batctl", "bridge", "dnsmasq", "hostapd", "ip", "iw", "keepalived", "nft", "ping", "wpa_supplicant"):
         if (wrapper := UNPACKED / "bin" / name).exists():
             add_program(machine, f"/usr/sbin/{name}", wrapper.read_text().replace(str(UNPACKED), PROGRAMS))
     with machine.path("/etc/passwd").open("a") as users:

@@ -49,8 +49,5 @@ class BridgedNode(Node):
     def _halt(self) -> None:
         self.machine.shut_down()
 
-    def _log(self) -> str:
-        return self.run("journalctl -n 40 -u ddhcp@lan -u mesh-node -u dnsmasq")
-
     def operate(self, command: str) -> str:
         return self.run(command)

@@ -1,6 +1,7 @@
 """The hardware around the recipe: nodes, their cables, devices, and a host outside.
 
 The namespace "cables" has the bridge ``air`` between the nodes' mesh ports, and a bridge ``roomN`` at node N's lan0.
+It also stands for the homes' router on the bridge ``provider``, and for the Internet behind that router.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import shlex
 import signal
 import socket
 import subprocess
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack
@@ -23,9 +25,14 @@ from support.machine import ROOT, Machine, run
 from . import debian
 
 PATIENCE_S = 240
-UPLINK_NODE = 2
+COMMON_ADDRESS = "10.0.128.1"
 OUTSIDE = "198.51.100.1"  # it has no route to the mesh, so only masqueraded packets get an answer
-_PROVIDER = "192.0.2.1"
+TEST_HOST = "198.51.100.2"
+HOME_ROUTER = "192.168.1.1"
+_FAULTS = """table ip faults {
+    set silent { type ipv4_addr; }
+    chain input { type filter hook input priority 0; ip saddr @silent drop; ip daddr @silent drop; }
+}"""
 _COUNTERS = """table bridge seen {
     counter server_messages {}
     counter foreign_requests {}
@@ -33,6 +40,7 @@ _COUNTERS = """table bridge seen {
     chain from_nodes {
         type filter hook prerouting priority 0
         iifname "lan*" udp dport 1234-1236 counter name server_messages
+        iifname "lan*" ip protocol vrrp counter name server_messages
         iifname "lan*" ether saddr 02:00:5e:00:00:00/24 udp dport 67 counter name foreign_requests
         iifname "mesh*" ether daddr 02:00:0a:cc:e5:50 counter name flooded
     }
@@ -51,6 +59,10 @@ T = TypeVar("T")
 
 def eventually(condition: Callable[[], T], what: str) -> T:
     return wait_until(condition, PATIENCE_S, what, 0.5)
+
+
+def step(what: str) -> None:
+    print(f"{time.monotonic():.1f} s: {what}", flush=True)
 
 
 class Namespace:
@@ -76,6 +88,14 @@ class Namespace:
         self._stack.callback(process.kill)
         return process
 
+    def resolves_a_name(self, resolver: str = COMMON_ADDRESS) -> bool:
+        """Look up a name that no cache has."""
+        return OUTSIDE in self.run(f"busybox nslookup -type=a w{time.monotonic_ns()}.example.org. {resolver} || true")
+
+    def reaches(self, address: str) -> bool:
+        """Return whether a packet of 1500 bytes gets there and back."""
+        return " 1 received" in self.run(f"ping -n -c 1 -W 2 -M do -s 1472 {address} || true")
+
 
 class Village:
     """The cables and the outside. All parts end with ``stack``, and have their files in ``directory``."""
@@ -87,12 +107,17 @@ class Village:
         self.cables.run(f"""
             echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6
             ip link add air up type bridge mcast_snooping 0
-            ip link add provider up type bridge
-            ip address add {_PROVIDER}/24 dev provider
+            ip link add provider address 06:00:00:00:00:01 up type bridge
+            ip address add {HOME_ROUTER}/24 dev provider
             ip address add {OUTSIDE}/32 dev provider
-            nft '{_COUNTERS}'
+            ip address add {TEST_HOST}/32 dev provider
+            nft '{_COUNTERS}; {_FAULTS}'
         """)
         self.cables.spawn(f"dnsmasq -k --conf-file=/dev/null --pid-file --no-resolv --no-hosts --address=/#/{OUTSIDE}")
+
+    def set_silent(self, address: str, is_silent: bool) -> None:
+        """Drop all packets of a host outside, or of a node's line, which keeps its carrier."""
+        self.cables.run(f"nft {'add' if is_silent else 'delete'} element ip faults silent {{ {address} }}")
 
     def stray_frames(self) -> dict[str, int]:
         """Count the frames that have left a node by a wrong port, by their kind."""
@@ -114,8 +139,11 @@ class Node(ABC):
 
     network: Namespace
 
-    def __init__(self, village: Village, number: int) -> None:
+    def __init__(self, village: Village, number: int, *, has_line: bool = False) -> None:
         self.number = number
+        self.address = f"10.0.128.{number}"
+        self.line_address = f"192.168.1.{number}"
+        self._has_line = has_line
         self._village = village
         directory = village.directory / f"node{number}"
         directory.mkdir()
@@ -124,7 +152,7 @@ class Node(ABC):
         self._power = village.stack.enter_context(ExitStack())
         debian.install(self.machine)
         self._install()
-        resolver = f"nameserver {_PROVIDER}" if number == UPLINK_NODE else ""
+        resolver = f"nameserver {HOME_ROUTER}"  # without a line, it is left from the installation
         self.machine.run(
             "sh", "-ec", f"cd /etc; rm -f resolv.conf; echo {resolver} >resolv.conf; echo node{number} >hostname"
         )
@@ -135,11 +163,13 @@ class Node(ABC):
         self.network.run("ip link set lo up; cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 1 >conf/all/rp_filter")
         self._plug_in("eth1", "mesh", "air", 1)
         self._plug_in("lan0", "lan", f"room{self.number}", 2)
-        if self.number == UPLINK_NODE:
+        if self._has_line:
             self._plug_in("eth0", "wan", "provider", 0)
-            self.network.run(
-                f"ip link set eth0 up; ip address add 192.0.2.2/24 dev eth0; ip route add default via {_PROVIDER}"
-            )
+            self.network.run(f"""
+                ip link set eth0 up
+                ip address add {self.line_address}/24 dev eth0
+                ip route add default via {HOME_ROUTER}
+            """)
         self._power.callback(self._halt)
         self._boot()
         self._power.push(self._print_log_after_failure)
@@ -154,9 +184,6 @@ class Node(ABC):
     def _halt(self) -> None: ...
 
     @abstractmethod
-    def _log(self) -> str: ...
-
-    @abstractmethod
     def operate(self, command: str) -> str:
         """Run ``ddhcp`` or ``ddhcpctl``, and return all that it prints."""
 
@@ -169,17 +196,21 @@ class Node(ABC):
 
     def _print_log_after_failure(self, failure: object, *_: object) -> None:
         if failure:
-            print(self._log())
+            print(self.run("journalctl -n 60 -o short-monotonic -u 'mesh-*' -u hostapd -u ddhcp@lan; ip route"))
 
     def cut_power(self) -> None:
         self._power.close()
 
     def run(self, script: str) -> str:
         """Run commands as root in the clone, and return all that they print."""
-        with self.network.entered():
-            return self.machine.run(
-                "env", "-i", "PATH=/usr/sbin:/usr/bin", "sh", "-ec", f"exec 2>&1; cd {shlex.quote(str(ROOT))}\n{script}"
-            )
+        script = f"exec 2>&1; cd {shlex.quote(str(ROOT))}\n{script}"
+        return self._execute("env", "-i", "PATH=/usr/local/sbin:/usr/sbin:/usr/bin", "sh", "-ec", script)
+
+    def _execute(self, *command: str) -> str:
+        return self.machine.run(*command)
+
+    def change_setting(self, line: str) -> str:
+        return self.run(f"echo '{line}' >>/etc/default/mesh-node; mesh-node")
 
 
 class Device(Namespace):
@@ -193,13 +224,14 @@ class Device(Namespace):
         script.chmod(0o755)
         self._leases = script.with_suffix(".leases")
         self._leases.touch()
-        self.run(f"""
-            echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6
-            ip link add eth0 address 02:00:5e:00:00:{number:02} up type veth peer name {self.name} netns cables
-        """)
-        self.roam(at)
+        self.run("echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6")
+        self._attach(f"02:00:5e:00:00:{number:02}", at)
         self._udhcpc = self.spawn(f"udhcpc -f -t 0 -T 2 -i eth0 -s {script}")
-        self.address, self._resolver = eventually(self.leases, f"a lease at node {at.number}")[0]
+        self.address, _ = eventually(self.leases, f"a lease at node {at.number}")[0]
+
+    def _attach(self, mac: str, at: Node) -> None:
+        self.run(f"ip link add eth0 address {mac} up type veth peer name {self.name} netns cables")
+        self.roam(at)
 
     def leases(self) -> list[list[str]]:
         """Return the address and the DNS server of each ACK so far."""
@@ -214,10 +246,3 @@ class Device(Namespace):
         before = self.leases()
         self._udhcpc.send_signal(signal.SIGUSR1)
         eventually(lambda: self.leases() != before, f"the renewal of {self.name}")
-
-    def resolves_a_name(self) -> bool:
-        return OUTSIDE in self.run(f"busybox nslookup -type=a www.example.org. {self._resolver} || true")
-
-    def reaches(self, address: str) -> bool:
-        """Return whether a packet of 1500 bytes gets there and back."""
-        return " 1 received" in self.run(f"ping -n -c 1 -W 2 -M do -s 1472 {address} || true")

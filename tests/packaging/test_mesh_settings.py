@@ -1,0 +1,64 @@
+"""The mesh recipe's settings file, as people type and save it."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+RECIPE = Path(__file__).resolve().parents[2] / "packaging" / "examples" / "mesh-node"
+SHIPPED = (RECIPE / "etc/default/mesh-node").read_text()
+
+
+def read(directory: Path, text: str, expression: str = "") -> subprocess.CompletedProcess[str]:
+    (directory / "settings").write_bytes(text.encode())
+    reader = (RECIPE / "usr/local/sbin/mesh-settings").read_text().replace("/etc/default/mesh-node", "settings")
+    command = ["sh", "-eufc", f'{reader}\nprintf %s "{expression}"', "mesh-node"]
+    return subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize(
+    ("lines", "expression", "expected"),
+    [
+        ("NODE = 8", "$own_address", "10.0.128.8"),
+        ("  NODE=8  # the barn", "$NODE", "8"),
+        ("export NODE=$((4 + 4))", "$NODE", "8"),
+        ("MESH_PORTS = eth1 wlan1 # both", "$MESH_PORTS", "eth1 wlan1"),
+        ("MESH_PORTS= # none yet", "$MESH_PORTS", ""),
+        ("MESH_ID='Dorf = #1 für alle'", "$MESH_ID", "Dorf = #1 für alle"),
+        ("", "$network", "10.0.128.0/17"),
+        ("PREFIX=192.168.5\nPREFIX_LENGTH=22", "$network", "192.168.4.0/22"),
+        ("NODE=2", "$UPLINK", "yes"),
+        ("NODE=2\nUPLINK=no", "$UPLINK", "no"),
+    ],
+)
+def test_a_setting_is_understood(tmp_path, lines, expression, expected):
+    result = read(tmp_path, f"{SHIPPED}NODE=7\n{lines}", expression)
+    assert (result.stdout, result.stderr) == (expected, "")
+
+
+def test_a_file_from_windows_is_understood(tmp_path):
+    text = "\ufeff" + SHIPPED.replace("NODE=", "NODE=7").replace("\n", "\r\n")
+    assert read(tmp_path, text, "$own_address $MESH_PORTS $network").stdout == "10.0.128.7 eth1 10.0.128.0/17"
+
+
+@pytest.mark.parametrize(
+    ("line", "cause"),
+    [
+        ("NODE=", "from 2 to 99"),
+        ("NODE=100", "from 2 to 99"),
+        ("PREFIX=10.0.128.0", "first three numbers"),
+        ("PREFIX_LENGTH=255.255.128.0", "from 8 to 29"),
+        ("UPLINK=eth0", "yes or no"),
+        ("UPLINK_TEST_HOSTS=example.org", "IPv4 addresses"),
+        ("SHARED_NETWORKS=192.168.1.10,192.168.1.11", "separated by spaces"),
+        ("SHARED_NETWORKS=192.168.1.10/24", "192.168.1.0/24 for its network"),
+        ('MESH_PORTS="eth1', 'NAME="value"'),
+    ],
+)
+def test_a_wrong_setting_gets_one_line_with_its_cause(tmp_path, line, cause):
+    result = read(tmp_path, f"{SHIPPED}NODE=7\n{line}\n")
+    (message,) = result.stderr.splitlines()
+    assert cause in message
+    assert result.returncode == 1

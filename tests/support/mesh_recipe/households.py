@@ -1,0 +1,99 @@
+"""Chapters about the homes in which nodes stand: their routers, their private hosts and their lines."""
+
+from __future__ import annotations
+
+import socket
+from functools import partial
+
+from . import debian
+from .steps import expect_alive, recovery
+from .village import COMMON_ADDRESS, HOME_ROUTER, OUTSIDE, Device, Namespace, Node, Village, eventually, step
+
+_FILE_SERVER = "192.168.1.10"
+_MODEM = "192.168.100.1"  # behind the home router
+_PUBLIC_HOME_HOST = "192.0.2.1"
+_HOME_ROUTER_SERVICES = (
+    "dnsmasq -k --conf-file=/dev/null --pid-file --port=0 --leasefile-ro --no-ping --enable-ra --ra-param=eth0,4 "
+    "--dhcp-range=192.168.0.100,192.168.0.200 --dhcp-range=2001:db8:5::,ra-stateless"
+)
+_HEARD = """table netdev heard { chain port { type filter hook ingress device eth0 priority 0
+    ip saddr 192.168.0.1 udp sport 67 counter; }; }"""
+
+
+def add_resolvconf(node: Node) -> None:
+    """Like systemd-resolved's, this one writes no list of servers for dnsmasq."""
+    node.machine.path("/usr/sbin/resolvconf").unlink(missing_ok=True)
+    debian.add_program(node.machine, "/usr/sbin/resolvconf", "#!/bin/sh\n")
+
+
+def keep_homes_private(village: Village, uplink: Node, devices: list[Device]) -> None:
+    step("Guests reach no host of a home, but for the one that its owner shares")
+    for address in (_FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST):
+        village.cables.run(f"ip address add {address}/24 dev provider")
+    uplink.network.run("ip address add 192.0.2.2/24 dev eth0")
+    eventually(lambda: not devices[0].reaches(_PUBLIC_HOME_HOST), "the filter for a newly attached network")
+    for address in (HOME_ROUTER, _FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST):
+        assert uplink.network.reaches(address)
+        assert not any(device.reaches(address) for device in devices), address
+    uplink.change_setting(f"SHARED_NETWORKS={_FILE_SERVER}")
+    assert all(device.reaches(_FILE_SERVER) and not device.reaches(HOME_ROUTER) for device in devices)
+
+    for address, is_answered in ((uplink.line_address, True), (COMMON_ADDRESS, False)):
+        answers = village.cables.run(f"busybox arping -c 1 -w 1 -I provider -s {HOME_ROUTER} {address} || true")
+        assert ("reply from" in answers) == is_answered, answers
+
+
+def pull_the_installation_cable(village: Village, node: Node, device: Device) -> None:
+    with recovery("A node loses the cable of its installation, but keeps its route and its DNS server", [device]):
+        village.cables.run(f"ip link set wan{node.number} down")
+    eventually(partial(node.network.reaches, OUTSIDE), "the outside for the node itself")
+    assert node.network.resolves_a_name(HOME_ROUTER)
+
+
+def plug_in_a_home_router(village: Village, node: Node, other_node: Node) -> None:
+    step("A home router on a port for devices configures nobody beyond that port")
+    node.change_setting('CLIENT_PORTS="lan0 lan1"')  # before that port exists, as with a late USB adapter
+    village.cables.run(f"""
+        ip link add kitchen up type bridge mcast_snooping 0
+        ip link add socket up master kitchen type veth peer name lan1 netns {node.network.name}
+    """)
+    router, beside = (_host(village, name, "kitchen") for name in ("router", "beside"))
+    near, far = (_host(village, f"at{each.number}", f"room{each.number}") for each in (node, other_node))
+    router.run("ip address add 192.168.0.1/24 dev eth0; ip address add 2001:db8:5::1/64 dev eth0 nodad")
+    eventually(lambda: "master br-client" in node.network.run("ip link show lan1"), "the late port")
+    services = router.spawn(_HOME_ROUTER_SERVICES)
+    eventually(partial(_has_ipv6_router, beside), "an advertisement on the router's own switch")
+    near.run("udhcpc -f -q -n -B -t 20 -i eth0 -s /bin/true")
+    eventually(partial(_has_heard_foreign_offer, beside), "the router's offer on its own switch")
+    for host in (near, far):
+        assert not _has_ipv6_router(host)
+        assert not _has_heard_foreign_offer(host)
+    node.change_setting("IPV6_ROUTER_PORTS=lan1")
+    eventually(partial(_has_ipv6_router, far), "the admitted router")
+    services.kill()
+    village.cables.run("ip link delete socket")
+
+
+def _host(village: Village, name: str, switch: str) -> Namespace:
+    host = Namespace(village.stack, name)
+    village.cables.run(f"ip link add name {name} up master {switch} type veth peer name eth0 netns {name}")
+    host.run(f"ip link set eth0 up; nft '{_HEARD}'")
+    return host
+
+
+def _has_ipv6_router(host: Namespace) -> bool:
+    return bool(host.run("ip -6 route show default; ip -6 address show scope global"))
+
+
+def _has_heard_foreign_offer(host: Namespace) -> bool:
+    return "packets 0 " not in host.run("nft list table netdev heard")
+
+
+def narrow_the_line(village: Village, uplink: Node, device: Device) -> None:
+    step("The line has the MTU of PPPoE, and drops larger packets without notice")
+    uplink.network.run("ip link set eth0 mtu 1492")
+    connection = village.connect(device)
+    for end in connection:
+        assert end.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG) <= 1492 - 52  # IP, and TCP with timestamps
+    expect_alive(connection)
+    uplink.network.run("ip link set eth0 mtu 1500")
