@@ -59,16 +59,7 @@ venv: $(VENV)/runtime.stamp ## build .venv with ddhcp in it, from the lock file
 venv-dev: $(VENV)/dev.stamp ## add the development tools to .venv
 
 $(VENV)/runtime.stamp: requirements/runtime.lock pyproject.toml
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
-		{ echo "ddhcp needs Python 3.11 or later; name one with make PYTHON=..." >&2; exit 1; }
-	@PYTHON=$(PYTHON) tools/need venv=python3-venv
-	@test -x $(BIN)/pip || tools/as-owner $(PYTHON) -m venv $(VENV)
-	@echo "Installing into $(VENV)"
-	@tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/runtime.lock
-	@tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
-	@# The launchers write no bytecode under sudo, so each start would compile the sources.
-	@test -O . || tools/as-owner $(BIN)/python -m compileall -q src
-	@tools/as-owner touch $@
+	@PYTHON=$(PYTHON) tools/venv
 
 # uv takes a fraction of pip's time, but does not read pip's configuration, which may name the only reachable index.
 install_lock = tools/as-owner $(BIN)/uv pip install --quiet --python $(VENV) --require-hashes --compile-bytecode -r $1 || \

@@ -53,7 +53,7 @@ def test_the_daemon_names_the_packages_needed_for_http() -> None:
     result = run("ddhcp", "--http", "8067", "--print-config", "-N", "10.0.0.0/24")
     assert result.returncode == 2
     (line,) = result.stderr.splitlines()
-    assert line.endswith(f"to use HTTP: the Python package starlette is missing; run `make venv` in {ROOT}")
+    assert line.endswith(f"to use HTTP: the Python package starlette is missing; run `tools/venv` in {ROOT}")
 
 
 @pytest.mark.slow
@@ -77,7 +77,7 @@ def test_a_missing_package_is_named_in_one_line(words: tuple[str, ...], package:
     result = run(*words)
     assert result.returncode == 2
     assert result.stderr.splitlines() == [
-        f"{words[0]}: the Python package {package} is missing; run `make venv` in {ROOT}"
+        f"{words[0]}: the Python package {package} is missing; run `tools/venv` in {ROOT}"
     ]
 
 
@@ -97,7 +97,7 @@ def test_debians_outdated_package_is_named_in_one_line(
     result = run(*command.split(), packages=tmp_path)
     assert result.returncode == 2
     (line,) = result.stderr.splitlines()
-    assert f"{package} {version} in {tmp_path} is older than the required {OLDEST[package]}; run `make venv`" in line
+    assert f"{package} {version} in {tmp_path} is older than the required {OLDEST[package]}; run `tools/venv`" in line
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,6 @@ from __future__ import annotations
 import fcntl
 import importlib
 import os
-import shutil
 import subprocess
 import sys
 import tomllib
@@ -36,15 +35,14 @@ def libraries(name: str, words: Sequence[str]) -> Sequence[str]:
     return ()
 
 
-def build_venv() -> bool:
-    """Run ``make venv``, and return whether it has succeeded. Standard input and output belong to the command."""
-    if shutil.which("make") is None:
-        print("The program make is missing.", file=sys.stderr)
-        return False
-    with (ROOT / "Makefile").open() as lock:
+def build_venv(program: Path) -> bool:
+    """Build .venv, and return whether it has ``program``. Standard input and output belong to the command."""
+    script = ROOT / "tools" / "venv"
+    with script.open() as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # a launcher in another terminal may be building
-        command = ["make", "--silent", "venv"]
-        return subprocess.run(command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=sys.stderr).returncode == 0
+        if not program.exists():
+            subprocess.run([script], cwd=ROOT, stdin=subprocess.DEVNULL, stdout=sys.stderr, check=False)
+    return program.exists()
 
 
 def main() -> int:
@@ -53,9 +51,9 @@ def main() -> int:
     if cause := next(filter(None, map(why_unusable, libraries(name, words))), None):
         print(f"{name}: {cause}, so {ROOT}/.venv is built first", file=sys.stderr)
         program = ROOT / ".venv" / "bin" / name
-        if build_venv() and program.exists():
+        if build_venv(program):
             os.execv(program, [program, *words])
-        print(f"{name}: cannot build .venv; mend the cause above, and run `make venv` in {ROOT}", file=sys.stderr)
+        print(f"{name}: cannot build .venv; mend the cause above, and run `tools/venv` in {ROOT}", file=sys.stderr)
 
     scripts = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"]
     module, _, function = scripts[name].partition(":")

@@ -22,7 +22,7 @@ OLDEST = {
 FOR_HTTP = ("starlette", "uvicorn", "prometheus-client")
 FOR_TESTBED = ("pyroute2", "rich")
 
-_IN_VENV = (*FOR_HTTP, *FOR_TESTBED, "dpkt")  # what `make venv` installs
+_IN_VENV = (*FOR_HTTP, *FOR_TESTBED, "dpkt")  # what `tools/venv` installs
 _TOO_OLD_IN_DEBIAN = (*FOR_HTTP, "pyroute2")  # in Debian 12
 _MODULES = {"dnspython": "dns", "prometheus-client": "prometheus_client"}
 _SETUP = "ddhcp.setup"  # left out of the OpenWrt package
@@ -68,7 +68,7 @@ def _numbers(version: str) -> list[int]:
 def _remedy(*packages: str) -> str:
     checkout = Path(__file__).resolve().parent.parent.parent.parent
     if os.path.exists(checkout / "tools" / "launch") and all(package in _IN_VENV for package in packages):
-        return f"run `make venv` in {checkout}"
+        return f"run `tools/venv` in {checkout}"
     wanted = f"{' '.join(packages)} --upgrade"
     if any(package in _TOO_OLD_IN_DEBIAN for package in packages):
         return f"run `pip install {wanted}`"
