@@ -264,6 +264,11 @@ class KeyAndConfig(TypedDict):
     config: ConfigState
 
 
+class Dashboard(TypedDict):
+    name: Annotated[str, "Name or address of the server"]
+    url: str
+
+
 class Status(NamedNode, KeyAndConfig):
     version: str
     build: Annotated[str, one_of("compiled", "pure Python")]
@@ -285,6 +290,8 @@ class Status(NamedNode, KeyAndConfig):
     server_link: Annotated[str, one_of("up", "down")]
     client_interfaces: list[str]
     clients_missing: Annotated[list[str], "Client interfaces that are not served"]
+    simulated: NotRequired[Annotated[bool, "Whether this node runs on the virtual network of `network-test play`"]]
+    dashboards: NotRequired[Annotated[list[Dashboard], "The dashboards of the failover partners"]]
     store: Annotated[str, one_of("sqlite", "memory")]
     store_error: str | None
     pool: PoolSize
@@ -424,7 +431,7 @@ class LeaseFields(TypedDict):
     at_name: NodeName
     lessor: Annotated[str | None, "Address of the node that owns the lease; null for this node"]
     lessor_name: NodeName
-    node: Annotated[str | None, "Name or address of the node that serves the client"]
+    node: Annotated[str | None, "Name or address of the node that serves the client; null if unknown"]
     there_s: Annotated[Count | None, "Time since the client arrived at that node"]
     heard_ago_s: Annotated[Count | None, "Time since the last renewal"]
     reserved: Annotated[bool, "Whether the address is reserved for a host"]

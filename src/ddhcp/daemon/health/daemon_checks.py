@@ -64,6 +64,7 @@ class DaemonState:
     held_back: Mapping[str, Sequence[str]] = field(default_factory=dict)  # foreign DHCP servers, by interface
     http_file_errors: tuple[str, ...] = ()
     client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
+    is_simulated: bool = False
 
     @property
     def has_client_link(self) -> bool:

@@ -19,6 +19,7 @@ from ..rows import address_text
 from .admission import admission
 from .config_status import config_findings, config_status, rotation_findings
 from .daemon_checks import daemon_findings
+from .dashboards import other_dashboards
 from .device_service import device_service
 from .entries import entries
 from .failover_verdict import FailoverVerdict
@@ -170,6 +171,8 @@ class Health:
             "address": address_text(inspect.address),
             "name": inspect.name_of(inspect.address) or None,
             "client_address": inspect.client_address(inspect.address) or None,
+            "simulated": daemon.is_simulated,
+            "dashboards": other_dashboards(node, self._cluster.evidence, now),
             "health": level,
             "ready": is_ready,
             "devices": device_service(node, found, redundancy, judged, admitted, rivals_on_client_links(rivals), now),

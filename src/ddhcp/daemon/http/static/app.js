@@ -4,7 +4,7 @@ import { get, signIn } from "./api.js";
 import { ChangeDialog, Input } from "./change.js";
 import { poll, refresh, status } from "./data.js";
 import { followEvents } from "./events.js";
-import { duration, plain } from "./format.js";
+import { dateAndTime, duration, plain } from "./format.js";
 import { Blocks } from "./pages/blocks.js";
 import { Changes } from "./pages/changes.js";
 import { Device } from "./pages/device.js";
@@ -23,7 +23,7 @@ import { html, render, useEffect, useLayoutEffect, useRef, useState } from "./vi
 
 const STATUS_TIMING = { everyMs: 2000, maxPauseMs: 400 };
 const STATUS_TIMEOUT_MS = 8000;
-const OFFLINE = "The daemon is not responding. This page shows the last known state and reconnects automatically.";
+const SIMULATED = "This mesh is simulated: ddhcp's real core and dashboard run on a virtual network, without checks, history, DNS or alerts.";
 // The first page of a section is the one that the menu opens.
 const SECTIONS = {
   Overview: { "": Overview },
@@ -37,9 +37,19 @@ const DETAILS = { devices: Device, subnets: Subnet };
 const Missing = () => html`<${Head} title="No such page" note="Choose one from the menu." />`;
 
 function Health({ data, error }) {
-  if (error) return html`<${Pill} level="failing">offline<//>`;
+  if (error) return html`<span class="pill" data-level="failing">offline</span>`;
   if (data?.stopping || data?.learning) return html`<${Pill} level="warning">${data.stopping ? "stopping" : "learning"}<//>`;
   return data && html`<${Pill} level=${data.health}>${data.health === "ok" ? "healthy" : data.health}<//>`;
+}
+
+// The links carry no token: each server asks for its own.
+function Offline({ data, error, at }) {
+  if (error.status === 403) return plain(error.message);
+  const links = (data?.dashboards ?? []).map(({ name, url }, index) => html`${index > 0 && ", "}<a href=${url} rel="noreferrer">${plain(name)}</a>`);
+  const age = data ? `Everything below is old, from ${dateAndTime(at)}. ` : "";
+  return html`
+    ${`This server is not responding. ${age}The page reconnects automatically. `}
+    ${links.length > 0 ? html`Open the dashboard of ${links}.` : data?.peers.known > 0 && "Until then, open the dashboard of another server."}`;
 }
 
 function Account() {
@@ -89,7 +99,7 @@ function Page({ section }) {
 }
 
 function Bar({ section }) {
-  const { data, error } = status.use();
+  const { data, error, at } = status.use();
   const name = data ? plain(data.name ?? data.address ?? data.node_id) : "";
   useEffect(() => {
     document.title = `${error || (data && data.health !== "ok") ? "⚠ " : ""}${section ?? "No such page"} · ddhcp ${name}`;
@@ -108,7 +118,8 @@ function Bar({ section }) {
           <button type="button" class="plain" aria-label="Toggle dark mode" onClick=${toggleTheme}>◐</button>
         </div>
       </div>
-      ${error && html`<p id="offline" role="alert">${error.status === 403 ? plain(error.message) : OFFLINE}</p>`}
+      ${error && html`<p id="offline" role="alert"><${Offline} data=${data} error=${error} at=${at} /></p>`}
+      ${data?.simulated && html`<p id="simulated" class="small">${SIMULATED}</p>`}
     </header>`;
 }
 
@@ -120,17 +131,19 @@ function Footer() {
     </footer>`;
 }
 
+const Main = ({ children }) => html`<main class=${status.use().error ? "outdated" : null}>${children}</main>`;
+
 function App() {
   const { page } = route.use();
   const section = Object.keys(SECTIONS).find((title) => Object.hasOwn(SECTIONS[title], page));
-  return html`<${Bar} section=${section} /><main><${Page} section=${section} /></main><${Footer} /><${ChangeDialog} /><${SignIn} /><${Notice} />`;
+  return html`<${Bar} section=${section} /><${Main}><${Page} section=${section} /><//><${Footer} /><${ChangeDialog} /><${SignIn} /><${Notice} />`;
 }
 
 // After an outage the data is old, and the token is unchecked if the page was opened during it.
 function onStatus(result) {
   const { token, caller } = session.get();
   const isBack = result.data && status.get().error;
-  status.set({ data: status.get().data, ...result });
+  status.set(result.error ? { ...status.get(), ...result } : { ...result, at: Date.now() / 1000 });
   if (isBack) refresh(false);
   if (isBack && token && !caller) signIn(token).catch(console.warn);
 }

@@ -10,7 +10,7 @@ const PAUSE_FACTOR = 9; // limits each query to a tenth of the time, however exp
 
 const pollers = new Map(); // the interval of each
 
-export const status = shared({}); // {data, error} of /status
+export const status = shared({}); // {data, error, at: when the data came} of /status
 
 // With `isUrgent`, as after the user's own change, there is no pause first.
 export const refresh = (isUrgent) => pollers.forEach((_, request) => request(isUrgent));

@@ -1,5 +1,6 @@
 // The parts from which pages are built.
 
+import { status } from "./data.js";
 import { count, plain } from "./format.js";
 import { href, route, setQuery } from "./route.js";
 import { useMayChange } from "./session.js";
@@ -39,7 +40,12 @@ export function Button({ run, children, ...attributes }) {
   return html`<button type="button" onClick=${onClick} ...${attributes}>${children}</button>`;
 }
 
-export const Pill = ({ level, children }) => html`<span class="pill" data-level=${level}>${children}</span>`;
+// A pill with a `level` is a verdict of the server, and holds only while that server answers.
+export function Pill({ level, children }) {
+  const isOld = Boolean(status.use().error && level);
+  return html`<span class="pill" data-level=${isOld ? null : level}>${isOld && "was: "}${children}</span>`;
+}
+
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 
 // The headings of a table that the page's address sorts. `columns`: [title, sort order, class].

@@ -1,7 +1,9 @@
 // Small line charts of the last hour.
 
-import { round } from "./format.js";
+import { count, round } from "./format.js";
 import { html } from "./view.js";
+
+export const figureText = (value) => count(Number(round(value)));
 
 // Each point is [time, value]; a null value is a gap.
 export function Sparkline({ points, label }) {
@@ -17,5 +19,5 @@ export function Sparkline({ points, label }) {
     <svg class="spark" viewBox="0 0 100 38" preserveAspectRatio="none" role="img" aria-label=${label}>
       <path class="area" d=${`${line}L100 38L0 38Z`} /><path d=${line} />
     </svg>
-    <p class="quiet small">${round(Math.min(...values))} to ${round(Math.max(...values))} in the last ${minutes} min</p>`;
+    <p class="quiet small">${figureText(Math.min(...values))} to ${figureText(Math.max(...values))} in the last ${minutes} min</p>`;
 }

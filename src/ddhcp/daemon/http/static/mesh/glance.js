@@ -1,19 +1,20 @@
 // A mesh at a glance: the verdict with the totals, the picture, and the latest events.
 
-import { count, duration, nodeName, shortList } from "../format.js";
+import { count, duration, nodeName, plural, shortList } from "../format.js";
 import { Empty, Loading, Panel } from "../parts.js";
 import { href } from "../route.js";
 import { html } from "../view.js";
 import { Icon } from "./icons.js";
 import { Picture } from "./picture.js";
-import { tilesOf } from "./scene.js";
+import { countUnplaced, tilesOf } from "./scene.js";
 import { MAX_LISTED, useScene } from "./watch.js";
 
 const MAX_NAMED = 3;
-const NODE_EVENTS = { lost: "contact lost", back: "back in the mesh", joined: "joined the mesh" };
+const NODE_EVENTS = { lost: "contact lost", back: "back in contact", joined: "joined" };
+const EMPTY = "Devices that arrive or roam will appear here, and nodes that are lost or back.";
 
-function Totals({ mesh, tiles, addresses }) {
-  const devices = tiles?.reduce((sum, tile) => sum + (tile.number ?? 0), 0);
+function Totals({ mesh, tiles, unplaced, addresses }) {
+  const devices = tiles?.reduce((sum, tile) => sum + (tile.number ?? 0), unplaced);
   const isWhole = !tiles?.some((tile) => tile.number === null);
   return html`
     <ul class="totals" aria-label="Totals of the mesh">
@@ -29,11 +30,13 @@ const NodeEvent = ({ kind, names }) => html`
   <p>${NODE_EVENTS[kind]}</p>`;
 
 const DeviceEvent = ({ kind, name, address, from, to, isKept }) => html`
-  <${Icon} name=${kind} />
+  <${Icon} name=${from ? "moved" : "new"} />
   <a class="clip" href=${href("devices", address)}>${name}</a>
-  <p>${from ? `${nodeName(from)} →` : "new at"} ${nodeName(to)}, <span>${isKept ? "kept" : "got"} ${address}</span></p>`;
+  ${kind === "served"
+    ? html`<p>got <span>${address}</span> from ${nodeName(to)}</p>`
+    : html`<p>${from ? `${nodeName(from)} →` : "new at"} ${nodeName(to)}, <span>${isKept ? "kept" : "got"} ${address}</span></p>`}`;
 
-function LatestEvents({ scene: { events = [], isPartial } = {}, everyMs }) {
+export function LatestEvents({ events = [], empty, legend, isOffline }) {
   return html`
     <${Panel} title="Latest events">
       <ol id="latest">
@@ -43,10 +46,8 @@ function LatestEvents({ scene: { events = [], isPartial } = {}, everyMs }) {
             <time>${duration(Date.now() / 1000 - event.time)} ago</time>
           </li>`)}
       </ol>
-      ${events.length === 0 && html`<${Empty}>Devices that arrive or roam will appear here, and nodes that are lost or back.<//>`}
-      <p class="quiet small legend">
-        Updated every ${duration(everyMs / 1000)}, and not stored.${isPartial && ` Only the first ${count(MAX_LISTED)} devices are followed.`}
-      </p>
+      ${events.length === 0 && html`<${Empty}>${empty}<//>`}
+      <p class="quiet small legend">${isOffline ? "Not updated while this server is not responding." : legend}</p>
     <//>`;
 }
 
@@ -54,19 +55,23 @@ function LatestEvents({ scene: { events = [], isPartial } = {}, everyMs }) {
 export function Glance({ data, isOffline, verdict, level, children }) {
   const { scene, mesh, error, everyMs } = useScene(data);
   const tiles = scene && tilesOf(scene);
+  const unplaced = scene ? countUnplaced(scene) : 0;
+  const limit = scene?.isPartial ? ` Only the first ${count(MAX_LISTED)} devices are followed.` : "";
   return html`
     <section class="panel service summary" data-level=${level} aria-label="Service">
       <div class="head">
         <div>${verdict}</div>
-        ${!isOffline && html`<${Totals} mesh=${mesh ?? data.mesh} tiles=${tiles} addresses=${data.addresses} />`}
+        ${!isOffline && html`<${Totals} mesh=${mesh ?? data.mesh} tiles=${tiles} unplaced=${unplaced} addresses=${data.addresses} />`}
       </div>
       ${children}
     </section>
-    <div class=${isOffline ? "glance outdated" : "glance"}>
-      <${Panel} title="Nodes and their devices" tools=${html`<a href=${href("servers")}>Table of nodes</a>`}>
+    <div class="glance">
+      <${Panel} title=${isOffline ? "Nodes and their devices, as last known" : "Nodes and their devices"} tools=${html`<a href=${href("servers")}>Table of nodes</a>`}>
         ${!isOffline && html`<${Loading} data=${scene} error=${error} />`}
         ${scene && html`<${Picture} tiles=${tiles} isPartial=${scene.isPartial} />`}
+        ${unplaced > 0 && html`<p id="unplaced" class="quiet small">Not shown: ${plural(unplaced, "device")} whose node is unknown until the next renewal.</p>`}
       <//>
-      <${LatestEvents} scene=${scene} everyMs=${everyMs} />
+      <${LatestEvents} events=${scene?.events} empty=${EMPTY} isOffline=${isOffline}
+        legend=${`Updated every ${duration(everyMs / 1000)}, and not stored.${limit}`} />
     </div>`;
 }

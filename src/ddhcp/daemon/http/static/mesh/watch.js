@@ -15,13 +15,15 @@ const MAX_WAITS = 15;
 
 const watched = shared({}); // {scene, mesh, leasesAt, error}; outlasts a visit to another page
 
-function intervalMs(nodes, devices) {
+export const familyOf = ({ addresses }) => (addresses.subnets ? 4 : 6); // both would show most devices twice
+
+export function intervalMs(nodes, devices) {
   const pauseMs = Math.min(MAX_PAUSE_MS, Math.max(PAUSE_PER_NODE_MS * nodes, PAUSE_PER_DEVICE_MS * devices));
   return EVERY_MS * (Math.floor(pauseMs / EVERY_MS) + 1);
 }
 
 const getNodes = () => get(withQuery("nodes", { sort: "name", limit: MAX_LISTED }));
-const getLeases = (family, limit) => get(withQuery("clients", { quick: true, state: "leased", family, limit }));
+export const getLeases = (family, limit) => get(withQuery("clients", { quick: true, state: "leased", family, limit }));
 
 // A large mesh may answer more slowly than /nodes waits. Its answers must not lie unread for a whole interval.
 async function answeredNodes(family) {
@@ -57,7 +59,7 @@ function onResult({ data, error }) {
 
 // Takes the status. Returns {scene, mesh: the count of nodes that agrees with the scene, error, everyMs}.
 export function useScene({ mesh, addresses, ipv6 }) {
-  const family = addresses.subnets ? 4 : 6; // both would show most devices twice
+  const family = familyOf({ addresses });
   const everyMs = intervalMs(mesh.nodes, addresses.used || (ipv6?.addresses.used ?? 0));
   // A node that the status starts or ceases to miss does not wait for the next interval.
   useLayoutEffect(() => poll(() => load(family, everyMs), onResult, { everyMs }), [family, everyMs, mesh.text]);

@@ -2,12 +2,13 @@
 
 import { get, send } from "../api.js";
 import { refresh, status, useData } from "../data.js";
-import { count, dateAndTime, plain, plural, round, shortList } from "../format.js";
+import { count, dateAndTime, plain, plural, shortList } from "../format.js";
 import { Glance } from "../mesh/glance.js";
+import { Partners, partnersOf } from "../mesh/partners.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
 import { Problem } from "../remedies.js";
 import { href } from "../route.js";
-import { Sparkline } from "../sparkline.js";
+import { figureText, Sparkline } from "../sparkline.js";
 import { html, shared, useEffect, useState } from "../view.js";
 import { leaseCounts } from "./servers.js";
 import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
@@ -30,7 +31,7 @@ async function runCheck(kept = {}) {
     const data = await get("status");
     const isInStatus = ({ name, server }) => !server && data.problems.some((problem) => problem.name === name);
     const further = answer.findings.filter((finding) => !isInStatus(finding));
-    status.set({ data });
+    status.set({ data, at: Date.now() / 1000 });
     check.set({ answer, at: Date.now() / 1000, further, basis: basisOf({ ...data, config }) });
     refresh(true);
   } catch (error) {
@@ -50,7 +51,8 @@ const ProblemList = ({ id, problems, networks }) => problems.length > 0 && html`
 
 const Problems = ({ title, ...list }) => list.problems.length > 0 && html`<${Panel} title=${title}><${ProblemList} ...${list} /><//>`;
 
-// The figures come from the status, because the last sample lags behind the list of devices.
+// The figures come from the status, because the last sample lags behind the list of devices. So each line ends with its
+// figure. That point is dated by the server's clock, like the samples.
 function Charts({ data }) {
   const { data: { samples = [], every_s: interval } = {} } = useData("history", { everyMs: 10000 });
   const total = (sample, name) => sample[name] + sample[`${name}6`];
@@ -59,13 +61,13 @@ function Charts({ data }) {
     const requests = total(sample, "requests") - total(samples[at], "requests");
     return [sample.time, requests < 0 || seconds > 3 * interval ? null : requests / seconds];
   });
-  const series = (name) => samples.map((sample) => [sample.time, sample[name]]);
+  const series = (name, figure) => [...samples.map((sample) => [sample.time, sample[name]]), [(samples.at(-1)?.time ?? 0) + interval / 2, figure]];
   const [leases4, leases6] = leaseCounts(data);
-  const hasAll = data.peers.known <= data.redundancy.peers.filter((peer) => peer.partner).length && data.peers.known <= data.replicas;
+  const hasAll = data.peers.known <= partnersOf(data).length && data.peers.known <= data.replicas;
   // [title, figure, points, note]
   const charts = [
-    [hasAll ? "Leases" : "Leases on this server", leases4 + leases6, series("served"), data.ipv6 && `${count(leases4)} IPv4, ${count(leases6)} IPv6`],
-    data.addresses.size > 0 && ["Free IPv4 addresses", data.addresses.free, series("free_everywhere")],
+    [hasAll ? "Leases" : "Leases on this server", leases4 + leases6, series("served", leases4 + leases6), data.ipv6 && `${count(leases4)} IPv4, ${count(leases6)} IPv6`],
+    data.addresses.size > 0 && ["Free IPv4 addresses", data.addresses.free, series("free_everywhere", data.addresses.free)],
     ["Requests per second", rates.at(-1)?.[1] ?? null, rates],
   ].filter(Boolean);
   return html`
@@ -73,7 +75,7 @@ function Charts({ data }) {
       ${charts.map(([title, figure, points, note]) => html`
         <section class="panel card">
           <h2>${title}${note && ` (${note})`}</h2>
-          <p class="big">${figure === null ? "–" : count(Number(round(figure)))}</p>
+          <p class="big">${figure === null ? "–" : figureText(figure)}</p>
           <${Sparkline} points=${points} label=${`${title} in the last hour`} />
         </section>`)}
     </div>`;
@@ -90,7 +92,7 @@ const Redundancy = ({ failover, stop, children }) => html`
 // One node's figures would be mistaken for those of its mesh, and its redundancy would repeat each fault. So both are
 // folded away, unless the node has a failover partner.
 function ThisNode({ data, children }) {
-  const [isOpen, setOpen] = useState(data.redundancy.peers.some((peer) => peer.partner));
+  const [isOpen, setOpen] = useState(partnersOf(data).length > 0);
   return html`
     <details class="panel own" open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
       <summary>This node: its copies of leases, its load, and whether it is safe to stop</summary>
@@ -107,17 +109,18 @@ export function Overview() {
   const networks = subnets.map(({ network }) => network);
   const silent = { devices: { text: "This server is not responding." }, failover: { headline: "Unknown" } };
   const { devices = { text: "…" }, failover = {}, stop } = current.error ? silent : current.data ?? {};
-  const problems = current.data?.attention ?? [];
+  const problems = (!current.error && current.data?.attention) || [];
   const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
-  const findings = isOutdated ? [] : further;
+  const findings = isOutdated || current.error ? [] : further;
   useEffect(() => {
     if (isOutdated) runCheck().catch(console.warn);
     else if (further.length && Date.now() / 1000 > at + RECHECK_S) runCheck(check.get()).catch(console.warn);
   }, [current]);
   const isMesh = Boolean(current.data?.mesh);
+  const hasPartners = current.data && partnersOf(current.data).length > 0;
   const service = html`<p id="service" role="status">${plain(devices.text)}</p>`;
   const replication = problems.length === 0 && html`<p class="quiet small">${failover.text}</p>`;
-  const checked = html`<div role="status">${answer && html`<${CheckResult} answer=${answer} at=${at} />`}</div>`;
+  const checked = html`<div role="status">${answer && !current.error && html`<${CheckResult} answer=${answer} at=${at} />`}</div>`;
   return html`
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
@@ -131,7 +134,8 @@ export function Overview() {
       <section class="panel service" data-level=${devices.level} aria-label="Service">${service}</section>
       <${Redundancy} failover=${failover} stop=${stop}>${checked}<//>
       <${Problems} id="problems" title="Needs attention" problems=${problems} networks=${networks} />
-      <${Problems} id="findings" title="Also found by the last check" problems=${findings} networks=${networks} />`}
+      <${Problems} id="findings" title="Also found by the last check" problems=${findings} networks=${networks} />
+      ${hasPartners && html`<${Partners} data=${current.data} isOffline=${Boolean(current.error)} />`}`}
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
       ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
     <//>

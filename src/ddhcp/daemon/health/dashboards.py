@@ -1,0 +1,22 @@
+"""List the other servers' dashboards in the status, so that an open page can lead there once its own server is dead."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from ...core import Node
+from ..cluster.evidence import Evidence
+from .subnets import node_name
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+# URLs by node name, filled by ``network-test play``, whose nodes cannot know the ports at which a browser finds them.
+FORWARDED: Final[dict[str, str]] = {}
+
+
+def other_dashboards(node: Node, evidence: Evidence, now: float) -> list[replies.Dashboard]:
+    """Return the dashboards that the partners have reported. Mesh nodes exchange no regular reports."""
+    urls = [(node_name(node, peer), evidence.dashboard_of(peer)) for peer in evidence.of_partners(now)]
+    urls += [(name, url) for name, url in FORWARDED.items() if name != node.config.name]
+    return [{"name": name, "url": url} for name, url in sorted(urls) if url]
