@@ -162,14 +162,13 @@ class ControlTarget:
             drain=lambda: None,
             reload=lambda dry_run: {},
         )
-        links = SimpleNamespace(client_names=("client0",))
         api = build_api(segment.node, host, log.recent)
         self._operator = ControlHandler(
             segment.node,
             log,
-            links,
             api,
-            effect_runner=self._effect_runner,
+            feed=host.feed_event,
+            serves_clients=lambda: True,
             counters=counters,
             statistics=host.statistics,
         )

@@ -108,6 +108,17 @@ def test_only_a_later_renewal_moves_a_device(stage):
     assert "islander" not in stage.page.evaluate("JSON.stringify([localStorage, sessionStorage])")
 
 
+def test_a_device_of_unknown_place_is_counted_and_its_renewal_is_no_event(stage):
+    stage.put("phone", "10.0.0.8", 0, node=None, heard_ago_s=None, there_s=None)
+    stage.open()
+    expect(stage.page.locator("#unplaced")).to_contain_text("1 device")
+    expect(stage.page.locator("#device-total")).to_have_text("1 device")
+    stage.put("phone", "10.0.0.8", 2)
+    stage.refresh()
+    expect(stage.tile(2)).to_contain_text("phone")
+    expect(stage.page.locator("#latest li, #unplaced")).to_have_count(0)
+
+
 def test_with_reduced_motion_a_roam_is_told_in_words_and_keeps_the_focus(stage):
     stage.page.emulate_media(reduced_motion="reduce")
     stage.put("phone", "10.0.0.8", 1)
@@ -139,7 +150,7 @@ def test_a_large_mesh_has_trouble_first_and_is_one_stop_of_the_tab_key(stage, si
         expect(page.get_by_role("link", name=name)).to_be_focused()
     stage.missing = set()
     stage.refresh()
-    expect(page.locator("#latest p")).to_have_text(["back in the mesh", "contact lost"])
+    expect(page.locator("#latest p")).to_have_text(["back in contact", "contact lost"])
 
 
 def test_only_the_paced_list_of_nodes_causes_messages_even_if_nodes_answer_slowly(stage, cluster, monkeypatch):

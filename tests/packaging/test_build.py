@@ -6,9 +6,12 @@ import os
 import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
+
+from support.player import AS_IN_A_CONTAINER, LINK, Player, get, see_a_roam_and_a_lost_node
 
 pytestmark = pytest.mark.slow
 
@@ -35,6 +38,19 @@ def test_the_default_build_is_pure_python(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "ddhcp.daemon.main", "--version"]
     environment = os.environ | {"PYTHONPATH": str(tmp_path / "target")}
     assert subprocess.check_output(command, env=environment, text=True).endswith("(pure Python)\n")
+
+
+@pytest.mark.netns
+@pytest.mark.repetition
+def test_play_runs_from_the_installed_package(isolated: None, tmp_path: Path) -> None:
+    assert install(tmp_path).returncode == 0
+    command = [*AS_IN_A_CONTAINER, tmp_path / "target/bin/network-test", "play"]
+    with tempfile.TemporaryDirectory(dir="/tmp") as files:  # pytest's paths are too long for a socket
+        environment = os.environ | {"PYTHONPATH": str(tmp_path / "target"), "TMPDIR": files}
+        with Player(tmp_path / "screen", command, environment) as player:
+            link = player.see(LINK)
+            assert "Picture" in get(link, "/mesh/picture.js")
+            see_a_roam_and_a_lost_node(player, link)
 
 
 def test_compiling_without_a_compiler_fails_at_once_with_the_cure(tmp_path: Path) -> None:

@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from support.player import AS_IN_A_CONTAINER, LINK, Player, see_a_roam_and_a_lost_node
+
 ROOT = Path(__file__).resolve().parents[2]
 FILES = "LICENSE Makefile README.md ddhcp ddhcpctl network-test packaging pyproject.toml requirements setup.py tools"
 FIRST_COMMANDS = """
@@ -48,10 +50,10 @@ def type_in(clone: Path, script: str, **variables: str) -> subprocess.CompletedP
     )
 
 
-def with_make(clone: Path, make: str, command: str) -> subprocess.CompletedProcess[str]:
+def with_build(clone: Path, script: str, command: str) -> subprocess.CompletedProcess[str]:
     (clone / "src").symlink_to(ROOT / "src")
     add_program(clone, "python3", f'exec "{sys.executable}" -S "$@"')
-    add_program(clone, "make", make)
+    (clone / "tools/venv").write_text(f"#!/bin/sh\n{script}\n")
     return type_in(clone, command)
 
 
@@ -59,22 +61,43 @@ def with_make(clone: Path, make: str, command: str) -> subprocess.CompletedProce
 def test_a_command_that_lacks_a_library_builds_the_venv_and_runs_there(clone: Path, command: str) -> None:
     name, _, arguments = command.partition(" ")
     add_program(clone, "built", 'echo "$@"')
-    result = with_make(clone, f"echo Installing; install -D ../bin/built .venv/bin/{name}", f"./{command}")
+    result = with_build(clone, f"echo Installing; install -D ../bin/built .venv/bin/{name}", f"./{command}")
     assert (result.returncode, result.stdout) == (0, f"{arguments}\n")
     assert f"is missing, so {clone}/.venv is built first" in result.stderr
 
 
-def test_a_failed_build_names_make_venv(clone: Path) -> None:
-    result = with_make(clone, "echo no network; false", "./network-test status")
+@pytest.mark.netns
+@pytest.mark.slow
+def test_play_needs_no_privileges_no_user_namespaces_and_no_make(isolated: None, clone: Path) -> None:
+    shutil.copytree(ROOT / "src", clone / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
+    add_program(clone, "python3", 'exec /usr/bin/python3 -S "$@"')
+    programs = clone.parent / "bin"
+    for name in ("basename", "dirname", "id", "readlink", "setpriv", "sh", "stat", "touch", "unshare"):
+        (programs / name).symlink_to(shutil.which(name))
+    environment = {
+        "PATH": str(programs),
+        "HOME": str(clone.parent),
+        "TMPDIR": str(clone.parent),
+        "PIP_NO_INDEX": "1",
+        "PIP_FIND_LINKS": (ROOT / "build/wheels").as_uri(),
+    }
+    with Player(clone.parent / "screen", [*AS_IN_A_CONTAINER, clone / "network-test", "play"], environment) as player:
+        player.see(".venv is built first")
+        player.see("This mesh is simulated")
+        see_a_roam_and_a_lost_node(player, player.see(LINK))
+
+
+def test_a_failed_build_names_the_command_that_repeats_it(clone: Path) -> None:
+    result = with_build(clone, "echo no network; false", "./network-test status")
     assert result.returncode == 2
     assert "no network" in result.stderr
-    assert f"run `make venv` in {clone}" in result.stderr
+    assert f"run `tools/venv` in {clone}" in result.stderr
 
 
 def test_a_command_that_needs_no_library_builds_nothing(clone: Path) -> None:
     (clone / ".venv/bin").mkdir(parents=True)  # left by a failed build; its Python would hide the system's packages
     (clone / ".venv/bin/python").symlink_to(shutil.which("false"))
-    result = with_make(clone, "false", "./ddhcp --version; ./network-test --help")
+    result = with_build(clone, "false", "./ddhcp --version; ./network-test --help")
     assert (result.returncode, result.stderr) == (0, "")
 
 

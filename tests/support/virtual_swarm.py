@@ -56,9 +56,8 @@ class VirtualSwarm(Swarm):
     def restart(self, number: int, disk: Disk | None = None, *, has_carrier: bool = True) -> None:
         """Start a node again as after a crash, from its own disk or another."""
         self.disks[number] = disk or self.disks[number]
-        self.nodes[number] = Node(self.nodes[number].config, random.Random(self.rng.random()))
-        self.stopped.discard(number)
-        self._boot(number, has_carrier=has_carrier)
+        self.install_core(number, Node(self.nodes[number].config, random.Random(self.rng.random())))
+        self.start_core(number, has_carrier=has_carrier)
 
     def storing(self, address: int) -> list[int]:
         """Return the nodes that have ``address`` on disk as leased."""

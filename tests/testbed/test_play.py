@@ -10,6 +10,7 @@ import re
 import signal
 import socket
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -20,69 +21,22 @@ import pytest
 from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.main import main
+from ddhcp.testbed.play import real
 from ddhcp.testbed.play.session import ssh_tunnel
 from ddhcp.testbed.waiting import wait_until
+from support.player import AS_IN_A_CONTAINER, LINK, PATIENCE_S, Player, get, missing, places, see_a_roam_and_a_lost_node
 
 ROOT = Path(__file__).resolve().parents[2]
 WITHOUT_ROOT = ["setpriv", "--bounding-set=-all,+setfcap", "--inh-caps=-all"]
-LINK = r"http://127\.0\.0\.1:(\d+)/#token=(\w+)\n"
-PATIENCE_S = 90
-
-
-class Player:
-    """A user without root, who types into the command and opens its links."""
-
-    def __init__(self, screen: Path) -> None:
-        self.screen = screen
-        self._seen = 0
-        with screen.open("w") as output:
-            self.process = subprocess.Popen(
-                [*WITHOUT_ROOT, ROOT / "network-test", "play"],
-                stdin=subprocess.PIPE,
-                stdout=output,
-                stderr=output,
-                bufsize=0,
-                env=os.environ | {"SSH_CONNECTION": "192.0.2.7 50000 192.0.2.1 22"},
-                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # a background job ignores Ctrl-C
-            )
-
-    def see(self, expected: str) -> re.Match[str]:
-        """Wait for output that matches ``expected``, after the last match."""
-        match = wait_until(lambda: re.search(expected, self.screen.read_text()[self._seen :]), PATIENCE_S, expected)
-        self._seen += match.end()
-        return match
-
-    def type(self, line: str, expected: str) -> re.Match[str]:
-        self.process.stdin.write(f"{line}\n".encode())
-        return self.see(expected)
-
-    def listing(self) -> str:
-        return self.type("list", r"(?ms)^town-hall +http.*^  webcam .*?\n")[0]
-
-
-def get(link: re.Match[str], path: str, host: str = "127.0.0.1", status: int = 200) -> str:
-    with closing(http.client.HTTPConnection("127.0.0.1", int(link[1]), timeout=PATIENCE_S)) as connection:
-        connection.request("GET", path, headers={"Authorization": f"Bearer {link[2]}", "Host": host})
-        response = connection.getresponse()
-        assert response.status == status
-        return response.read().decode()
-
-
-def places(link: re.Match[str]) -> dict[tuple[str, str], str]:
-    """Return the node of each lease that a dashboard lists, by the device's name and address."""
-    clients = json.loads(get(link, "/api/v1/clients?state=leased"))["clients"]  # or offers would count
-    return {(client["hostname"], client["address"]): client["node"] for client in clients}
 
 
 @pytest.fixture
 def player(isolated: None, tmp_path: Path) -> Iterator[Player]:
     files = sorted(Path("/run").rglob("*"))
     taken = socket.create_server(("127.0.0.1", 8673))  # the port that school prefers
-    player = Player(tmp_path / "screen")
-    with taken, player.process:
+    environment = os.environ | {"SSH_CONNECTION": "192.0.2.7 50000 192.0.2.1 22"}
+    with taken, Player(tmp_path / "screen", [*WITHOUT_ROOT, ROOT / "network-test", "play"], environment) as player:
         yield player
-        player.process.kill()
-    print(player.screen.read_text())
     assert sorted(Path("/run").rglob("*")) == files
 
 
@@ -104,10 +58,19 @@ def test_a_visit_from_the_link_to_ctrl_c(player: Player) -> None:
     # A node lists a lease while the ACK still waits for the disk or a replica.
     wait_until(lambda: "no address" not in player.listing(), PATIENCE_S, "an address on each device", 0.5)
 
+    assert "simulated" not in player.screen.read_text()
+    assert player.type("ctl town-hall check --json", r'"findings": \[(.?)')[1] == "]"
+    assert {"name": "bakery", "url": "http://127.0.0.1:8671/"} in json.loads(get(town_hall, "/api/v1/status"))[
+        "dashboards"
+    ]
+
+    player.type("roam till church", "till cannot move; choose one of annas-phone")
+    player.type("roam anna church", "there is no device 'anna'")
     player.type("stop baker", "there is no node 'baker'; choose one of town-hall, bakery")
     player.type("stop 'bakery", "No closing quotation")
     player.type("what now", "Type a command")
-    player.type("stop bakery", "bakery is off")
+    see_a_roam_and_a_lost_node(player, town_hall)
+    player.type("roam annas-phone bakery", "type `start bakery`")
     player.type("ctl bakery status", "type `start bakery`")
     assert re.search(r"bakery +off\n(  .*\n)*  till +10\.", player.listing())
 
@@ -152,13 +115,59 @@ def test_the_tunnel_repeats_the_ssh_login(
     assert ssh_tunnel([8670]) == expected
 
 
-@pytest.mark.parametrize("code", [errno.EPERM, errno.ENOSPC])
-def test_a_system_without_namespaces_gets_the_remedy(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], code: int
-) -> None:
-    monkeypatch.setattr(kernel, "isolate", mock.Mock(side_effect=OSError(code, os.strerror(code))))
-    assert main(["play"]) == 1
-    (line,) = capsys.readouterr().err.splitlines()
-    for part in ("refuses network namespaces", kernel.namespace_remedy(), "sudo", "`make demo`"):
-        assert part in line
-    assert "No space" not in line
+@pytest.mark.netns
+@pytest.mark.slow
+def test_in_a_container_the_commands_work_on_a_simulated_mesh_behind_a_token(isolated: None, tmp_path: Path) -> None:
+    command = [*AS_IN_A_CONTAINER, ROOT / "network-test", "play", "--listen", "0.0.0.0"]
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as files,  # pytest's paths are too long for a socket
+        Player(tmp_path / "screen", command, os.environ | {"TMPDIR": files}) as player,
+    ):
+        player.see(r"(?s)simulated.*refuses network namespaces \(their number is limited.*--privileged")
+        town_hall = player.see(LINK)
+        assert json.loads(get(town_hall, "/api/v1/status"))["simulated"]
+        get(town_hall, "/api/v1/clients", host="foreign.example:8670", status=421)
+        with closing(http.client.HTTPConnection("127.0.0.2", 8670, timeout=PATIENCE_S)) as stranger:
+            stranger.request("GET", "/api/v1/clients")
+            assert stranger.getresponse().status == 401
+        player.type("ctl church check", "Nothing was checked")
+        assert "simulated" in get(town_hall, "/api/v1/past/10.0.0.9", status=400)
+
+        player.type("ctl church config set dns-servers=10.0.9.9", "")
+        bakery = player.type("stop town-hall", LINK)
+        with pytest.raises(ConnectionRefusedError):
+            get(town_hall, "/")
+        player.type("start town-hall", "town-hall is running")
+        assert "10.0.9.9" in get(town_hall, "/api/v1/config")
+        player.type("split", LINK)
+        wait_until(lambda: missing(bakery) == ["harbour", "school"], PATIENCE_S, "the split", 0.5)
+        player.type("heal", "joined")
+        wait_until(lambda: not missing(bakery), PATIENCE_S, "the end of the split", 0.5)
+
+        assert os.listdir(files)
+        player.process.terminate()
+        assert player.process.wait(PATIENCE_S) == 0
+        assert not os.listdir(files)
+        assert "Traceback" not in player.screen.read_text()
+
+
+@pytest.mark.netns
+@pytest.mark.slow
+def test_net_init_tells_root_in_a_container_what_is_missing(isolated: None, tmp_path: Path) -> None:
+    command = [*AS_IN_A_CONTAINER, ROOT / "network-test", "net-init", "3"]
+    environment = os.environ | {"XDG_RUNTIME_DIR": str(tmp_path)}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert re.fullmatch(r".*root lacks CAP_SYS_ADMIN.*--privileged.*network-test play.*\n", done.stderr)
+
+
+def test_a_kernel_without_bridges_is_an_obstacle_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(kernel, "isolate", mock.Mock())
+    monkeypatch.setattr(real, "Network", mock.Mock(side_effect=OSError(errno.EOPNOTSUPP, "Unknown device type")))
+    assert "Unknown device type" in real.obstacle()
+
+
+def test_listen_takes_only_an_address(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        main(["play", "--listen", "0.0.0.0:80"])
+    assert "without a port" in capsys.readouterr().err

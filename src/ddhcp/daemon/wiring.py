@@ -232,9 +232,9 @@ class Parts:
         handler = ControlHandler(
             self.node,
             self.log,
-            self.links,
             self.api,
-            effect_runner=self.effect_runner,
+            feed=self.feed_event,
+            serves_clients=lambda: bool(self.links.client_names),
             counters=self._counters,
             statistics=self.statistics,
         )

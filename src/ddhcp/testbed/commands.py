@@ -104,7 +104,7 @@ def _srv_stop(arguments: argparse.Namespace) -> int:
 def _ctl(arguments: argparse.Namespace) -> int:
     network = Network()
     network.require_realm(arguments.realm)
-    return _exec_command(*ctl_command(network, arguments.realm, arguments.words))
+    return _exec_command(*ctl_command(network.runtime_directory(arguments.realm), arguments.words))
 
 
 def _exec(arguments: argparse.Namespace) -> int:
@@ -242,7 +242,7 @@ def _demo(arguments: argparse.Namespace) -> int:
 def _play(arguments: argparse.Namespace) -> int:
     from .play.session import run  # lazy: only this command needs it
 
-    return run()
+    return run(arguments.listen)
 
 
 _COMMANDS: dict[str, Callable[[argparse.Namespace], int]] = {

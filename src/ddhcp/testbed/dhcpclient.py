@@ -31,7 +31,7 @@ from .links import Netlink
 _FIRST_RETRY_S = 1.0
 _MAX_RETRY_S = 8.0
 _MIN_MESSAGE_BYTES = 300  # bytes; some relays and servers drop shorter messages (RFC 1542 2.1)
-_FRAME_SIZE = 65536
+FRAME_SIZE = 65536
 _MAX_IDLE_S = 3600.0
 _ETH_P_ALL = 3
 _PACKET_OUTGOING = 4
@@ -167,20 +167,28 @@ class DhcpClient(LeaseClient[ServerReply]):
         self.changes.append(LeaseChange(now, "EXPIRE", self.address))
 
 
+def _open_raw(interface: str) -> socket.socket:
+    raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
+    raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 8 << 20)
+    membership = struct.pack("iHH8s", socket.if_nametoindex(interface), _PACKET_MR_PROMISC, 0, b"")
+    raw.setsockopt(_SOL_PACKET, _PACKET_ADD_MEMBERSHIP, membership)
+    raw.bind((interface, _ETH_P_ALL))
+    return raw
+
+
 class ClientGroup:
     """Runs many built-in DHCP clients on one interface, through one raw socket.
 
+    ``interface``: its name, or a socket that carries the frames of a virtual link.
     ``answer_arp``: reply to ARP requests for the clients' addresses, which the kernel does not know.
     """
 
-    def __init__(self, interface: str, clients: Iterable[DhcpClient], *, answer_arp: bool = True) -> None:
+    def __init__(
+        self, interface: str | socket.socket, clients: Iterable[DhcpClient], *, answer_arp: bool = True
+    ) -> None:
         self.clients = {client.mac: client for client in clients}
         self._answer_arp = answer_arp
-        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 8 << 20)
-        membership = struct.pack("iHH8s", socket.if_nametoindex(interface), _PACKET_MR_PROMISC, 0, b"")
-        self._socket.setsockopt(_SOL_PACKET, _PACKET_ADD_MEMBERSHIP, membership)
-        self._socket.bind((interface, _ETH_P_ALL))
+        self._socket = _open_raw(interface) if isinstance(interface, str) else interface
         self._socket.setblocking(False)
 
     def close(self) -> None:
@@ -212,12 +220,12 @@ class ClientGroup:
         """Receive frames, run due timers and send the queued frames."""
         while True:
             try:
-                frame, address = self._socket.recvfrom(_FRAME_SIZE)
+                frame, address = self._socket.recvfrom(FRAME_SIZE)
             except BlockingIOError:
                 break
             except OSError:  # the interface went down; the clients will retransmit
                 break
-            if address[2] != _PACKET_OUTGOING:
+            if address is None or address[2] != _PACKET_OUTGOING:
                 self._receive(frame)
         now = time.monotonic()
         for client in self.clients.values():

@@ -171,6 +171,8 @@ def refusal_cause(error: OSError) -> str:
 
 def namespace_remedy() -> str:
     """After :func:`isolate` has failed, return what would let it succeed on this system."""
+    if os.geteuid() == 0 and not has_capabilities():  # as in a container, where sudo and sysctl would not help
+        return "use a container started with `--privileged`, or a machine on which root has all capabilities"
     if any(map(os.path.exists, _CONTAINER_MARKS)):
         return "start the container with `--privileged`, and run the command as root or with `sudo`"
     for name, refusing, allowing in _NAMESPACE_SWITCHES:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Sequence
+from ipaddress import IPv4Address
 
 from ..console.optional_dependencies import FOR_HTTP, FOR_TESTBED, lack
 from . import programs
@@ -18,6 +19,15 @@ example, three realms with a node in the first and a client that moves:
   ./network-test srv-stop 0
   ./network-test net-stop
 """
+
+
+def _listen_address(text: str) -> IPv4Address:
+    try:
+        return IPv4Address(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is no IPv4 address; give one without a port, such as 0.0.0.0"
+        ) from None
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -62,7 +72,15 @@ def build_parser() -> argparse.ArgumentParser:
     sub.add_argument("--json", action="store_true", help="print one JSON object")
     sub = command("demo", "watch a client keep its address while it moves through a mesh of three realms")
     sub.add_argument("--client", choices=sorted(programs.PROGRAMS), help="the DHCP client program to run")
-    command("play", "run a mesh with roaming devices and a dashboard, until Ctrl-C")
+    sub = command("play", "run a mesh with roaming devices and a dashboard, until Ctrl-C; simulated without namespaces")
+    sub.add_argument(
+        "--listen",
+        metavar="ADDRESS",
+        type=_listen_address,
+        default="127.0.0.1",
+        help="the IPv4 address of the dashboards (default: 127.0.0.1); 0.0.0.0 in a container that publishes "
+        "ports 8670-8674",
+    )
     return parser
 
 

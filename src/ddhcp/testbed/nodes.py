@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from ddhcp.control_protocol.classic_responses import parse_blocks, parse_statistics
-from ddhcp.control_protocol.protocol import SOCKET_NAME, Command, Request
+from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE, SOCKET_NAME, Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 
 from . import kernel
@@ -25,40 +25,11 @@ OURS = 4  # block state, as the control socket shows it
 _PACKAGE_ROOT = str(Path(__file__).resolve().parents[2])
 
 
-class Node:
-    """A ddhcp daemon in the test network, killed when the calling process exits.
+class NodeControl:
+    """Queries a node through its control socket."""
 
-    ``environment``: additional variables. ``setup``: Python code to run first, to patch constants that are not
-    settings. ``log``: the path of the log file.
-    """
-
-    def __init__(
-        self,
-        network: Network,
-        realm: int,
-        arguments: Sequence[str],
-        environment: Mapping[str, str] | None = None,
-        setup: str = "",
-    ) -> None:
-        namespace = network.require_realm(realm)
-        self.realm = realm
-        self.log = network.state / f"node{realm}.log"
-        self.socket = network.runtime_directory(realm) / SOCKET_NAME
-        variables = {**network.node_environment(realm), "PYTHONPATH": _PACKAGE_ROOT, **(environment or {})}
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [sys.executable, "-P", "-c", f"{setup}\n{MAIN}", *arguments],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                env=variables,
-                preexec_fn=enter_realm(namespace),
-            )
-
-    @property
-    def running(self) -> bool:
-        """Whether the daemon's process is running."""
-        return self.process.poll() is None
+    def __init__(self, socket: Path) -> None:
+        self.socket = socket
 
     def ask(self, command: Command) -> str:
         """The daemon's answer to a control request without arguments. Raises :class:`ddhcp.ctl.connection.CtlError`."""
@@ -92,6 +63,42 @@ class Node:
         counters = parse_statistics(self.ask(Command.STATISTICS))
         return {name: value for name, value in counters.items() if isinstance(value, int)}
 
+
+class Node(NodeControl):
+    """A ddhcp daemon in the test network, killed when the calling process exits.
+
+    ``environment``: additional variables. ``setup``: Python code to run first, to patch constants that are not
+    settings. ``log``: the path of the log file.
+    """
+
+    def __init__(
+        self,
+        network: Network,
+        realm: int,
+        arguments: Sequence[str],
+        environment: Mapping[str, str] | None = None,
+        setup: str = "",
+    ) -> None:
+        namespace = network.require_realm(realm)
+        self.realm = realm
+        self.log = network.state / f"node{realm}.log"
+        super().__init__(network.runtime_directory(realm) / SOCKET_NAME)
+        variables = {**network.node_environment(realm), "PYTHONPATH": _PACKAGE_ROOT, **(environment or {})}
+        with self.log.open("ab") as log:
+            self.process = subprocess.Popen(
+                [sys.executable, "-P", "-c", f"{setup}\n{MAIN}", *arguments],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=subprocess.STDOUT,
+                env=variables,
+                preexec_fn=enter_realm(namespace),
+            )
+
+    @property
+    def running(self) -> bool:
+        """Whether the daemon's process is running."""
+        return self.process.poll() is None
+
     def stop(self, number: signal.Signals = signal.SIGTERM, timeout_s: float = 10.0) -> int:
         """Send the daemon a signal and return the exit status, which is negative if a signal killed the process.
 
@@ -105,10 +112,14 @@ class Node:
         return self.log.read_text(errors="replace")
 
 
-def ctl_command(network: Network, realm: int, words: Sequence[str]) -> tuple[list[str], dict[str, str]]:
-    """Return the command line and the environment that run ``ddhcpctl`` for the node of a realm."""
+def ctl_command(directory: Path, words: Sequence[str]) -> tuple[list[str], dict[str, str]]:
+    """Return the command line and the environment that run ``ddhcpctl`` for the node with this runtime directory."""
     program = "from ddhcp.ctl.main import main; raise SystemExit(main())"
-    environment = {**network.node_environment(realm), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+    environment = {
+        **os.environ,
+        RUNTIME_DIR_VARIABLE: str(directory),
+        "PYTHONPATH": os.pathsep.join(filter(None, sys.path)),
+    }
     return [sys.executable, "-P", "-c", program, *words], environment
 
 

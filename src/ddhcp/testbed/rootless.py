@@ -66,8 +66,16 @@ def start() -> None:
         answer = pipe.read()
     if answer != "ready":
         os.waitpid(pid, 0)
-        raise TestbedError(f"without root a user namespace is needed, but the system refuses it ({answer})")
+        raise TestbedError(_refusal(answer))
     (directory / _HOLDER_FILE).write_text(f"{pid} {_start_time(pid)}")
+
+
+def _refusal(cause: str) -> str:
+    lack = "root lacks CAP_SYS_ADMIN or CAP_NET_ADMIN here" if os.geteuid() == 0 else "you are not root"
+    return (
+        f"{lack}, and the system refuses a user namespace ({cause}); {kernel.namespace_remedy()}. "
+        "`network-test play` needs neither."
+    )
 
 
 def _hold(read_end: int, write_end: int) -> None:

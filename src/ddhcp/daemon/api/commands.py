@@ -86,6 +86,7 @@ class Api:
         self.cluster = cluster
         self.health = health
         self.host_names = host_names
+        self.refusals: Mapping[str, str] = {}  # by command, why a simulated node cannot run it
         self.options = OptionCommands(node, lambda event: self._host.feed_event(event), clock)
         handlers = (
             _serve(commands.STATUS, lambda arguments: health.status(shared=arguments["shared"])),
@@ -220,6 +221,8 @@ class Api:
         handler = self._commands.get(str(arguments.get("command")))
         if handler is None:
             raise RequestError(f"unknown command in the request; this daemon knows: {', '.join(self._commands)}")
+        if refusal := self.refusals.get(arguments["command"]):
+            raise RequestError(refusal)
         declared = _declared(arguments)
         if "dry_run" in declared:  # as in every command that changes something
             self.health.note_change()

@@ -13,8 +13,6 @@ from ...system.clock import boot_time
 from ..api.arguments import Answer
 from ..api.commands import Api
 from ..api.option_commands import check_option
-from ..effect_runner import EffectRunner
-from ..links.links import Links
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
 from . import classic_output
@@ -23,7 +21,7 @@ from . import classic_output
 class ControlHandler:
     """Handles classic (ddhcpd) control requests, and passes JSON requests to ``api``.
 
-    ``effect_runner`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
+    ``feed`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
     daemon's own, for resetting.
     """
 
@@ -31,20 +29,20 @@ class ControlHandler:
         self,
         node: Node,
         log: EventLog,
-        links: Links,
         api: Api,
         *,
-        effect_runner: EffectRunner,
+        feed: Callable[[e.Event], None],
+        serves_clients: Callable[[], bool],
         counters: MutableMapping[str, int],
         statistics: Callable[[], dict[str, int]],
     ) -> None:
         self._node = node
         self._log = log
-        self._links = links
+        self._serves_clients = serves_clients
         self._api = api
         self._counters = counters
         self._statistics = statistics
-        self._effect_runner = effect_runner
+        self._feed = feed
 
     def answer(self, request: Request) -> str | Deferred[str]:
         """Return the response text for a control request. Raises ValueError to reject it."""
@@ -57,10 +55,10 @@ class ControlHandler:
                 return self._options_text()
             case Command.SET_OPTION:
                 check_option(request.code, request.payload)
-                self._effect_runner.feed(e.SetOption(request.code, request.payload), now)
+                self._feed(e.SetOption(request.code, request.payload))
                 return self._options_text()
             case Command.REMOVE_OPTION:
-                self._effect_runner.feed(e.RemoveOption(request.code), now)
+                self._feed(e.RemoveOption(request.code))
                 return self._options_text()
             case Command.SET_LOG_LEVEL:
                 self._log.level = log_level(request.level)
@@ -70,7 +68,7 @@ class ControlHandler:
                 return classic_output.statistics_text(self._statistics())
             case Command.STATISTICS_RESET:
                 text = classic_output.statistics_text(self._statistics())
-                self._effect_runner.feed(e.ResetStatistics(), now)
+                self._feed(e.ResetStatistics())
                 self._counters.update(dict.fromkeys(self._counters, 0))
                 return text
             case _:  # Command.JSON
@@ -78,7 +76,7 @@ class ControlHandler:
                 return answer.map(_as_line) if isinstance(answer, Deferred) else _as_line(answer)
 
     def _options_text(self) -> str:
-        serves_no_clients = not self._links.client_names
+        serves_no_clients = not self._serves_clients()
         return classic_output.options_text(self._node.options(), self._node.lease_time_s, disabled=serves_no_clients)
 
 

@@ -1,5 +1,5 @@
-"""``network-test play``: a small mesh of real daemons with roaming devices, which runs until Ctrl-C.
+"""``network-test play``: a small mesh with roaming devices, which runs until Ctrl-C.
 
-``session.py`` talks to the user, ``village.py`` runs the nodes, and ``devices.py`` their clients. All interfaces and
-files are in private namespaces, and the kernel kills the nodes with their parent, so even SIGKILL leaves nothing.
+``session.py`` talks to the user, ``village.py`` controls the nodes, and ``devices.py`` runs their clients. The nodes
+are daemons in namespaces (``real.py``) or, without those, cores on a virtual network (``simulated.py``).
 """

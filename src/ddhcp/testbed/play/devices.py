@@ -20,6 +20,7 @@ MOBILE = (
 STEP_S = 4.0  # between two arrivals, moves or departures
 _PRESENT_AT_START = 8  # of the mobile devices
 _LEAVING_SHARE = 0.2  # of the moves
+_STAY_S = 60.0  # where the user has sent a device, so that the user finds it there
 _POLL_S = 0.2
 
 
@@ -27,14 +28,15 @@ class Devices:
     """Built-in DHCP clients on the nodes' client networks, run by their own thread.
 
     ``destinations`` returns the realms to which a device can go from a realm, or from outside for None. A lock guards
-    the clients and their places, so another thread may call :meth:`addresses`.
+    the clients and their places, so another thread may call the public methods.
     """
 
-    def __init__(self, realms: int, destinations: Callable[[int | None], Sequence[int]]) -> None:
+    def __init__(self, groups: Sequence[ClientGroup], destinations: Callable[[int | None], Sequence[int]]) -> None:
         self._destinations = destinations
         self._random = random.Random(0)  # every visit sees the same moves
         self._lock = threading.Lock()
-        self._groups = [ClientGroup(layout.realm_bridge(realm), ()) for realm in range(realms)]
+        self._groups = groups
+        self._stays_until: dict[str, float] = {}
         self._places: dict[str, int] = {}
         self._clients: dict[str, DhcpClient] = {}
         for number, name in enumerate((*STATIONARY, *MOBILE)):
@@ -52,6 +54,14 @@ class Devices:
         with self._lock:
             here = {name: self._clients[name] for name, place in self._places.items() if place == realm}
             return {name: dotted(client.address) if client.address else None for name, client in here.items()}
+
+    def send(self, name: str, realm: int) -> str | None:
+        """Move a device at the user's wish, and return the address that it had last."""
+        with self._lock:
+            self._stays_until[name] = time.monotonic() + _STAY_S
+            self._move(name, realm)
+            former = self._clients[name].old_address
+            return dotted(former) if former else None
 
     def _move(self, name: str, realm: int) -> None:
         """Connect a device to the realm. Like a phone at a new access point, it asks for its former address."""
@@ -87,6 +97,8 @@ class Devices:
 
     def _step(self) -> None:
         name = self._random.choice(MOBILE)
+        if time.monotonic() < self._stays_until.get(name, 0.0):
+            return
         if name in self._places and self._random.random() < _LEAVING_SHARE:
             self._leave(name)
         else:

@@ -8,41 +8,68 @@ import shlex
 import signal
 import sys
 from collections.abc import Iterator, Sequence
+from ipaddress import IPv4Address
 
 from ..network import TestbedError
-from .devices import Devices
-from .village import ISLAND, NODES, Village
+from ..waiting import wait_until
+from .devices import MOBILE, STATIONARY, Devices
+from .real import RealVillage, obstacle
+from .simulated import SimulatedVillage
+from .village import FIRST_PORT, ISLAND, NODES, REALMS, Village
 
 _ISLAND_NAMES = " and ".join(NODES[realm] for realm in ISLAND)
 _HELP = f"""\
 Type a command here, and watch the dashboard:
-  stop bakery         cut a node's power
-  start bakery        start that node again
-  split               cut {_ISLAND_NAMES} off from the other nodes
-  heal                join the mesh again
-  list                show each node's devices, and the link to its dashboard
-  ctl church status   run ddhcpctl on a node
+  roam annas-phone church   move a device to a node
+  stop bakery               cut a node's power
+  start bakery              start that node again
+  split                     cut {_ISLAND_NAMES} off from the other nodes
+  heal                      join the mesh again
+  list                      show each node's devices, and the link to its dashboard
+  ctl church status         run ddhcpctl on a node
 Ctrl-C or `quit` ends the mesh, and leaves nothing behind."""
+_SIMULATED = "This mesh is simulated: ddhcp's real core and dashboard run on a virtual network."
+_USUAL_PORTS = f"{FIRST_PORT}-{FIRST_PORT + REALMS[-1]}"
+_ROAM_TIMEOUT_S = 10.0
 
 
-def run() -> int:
-    """Run the mesh until the user ends it, and return the exit status. Raises :class:`TestbedError`."""
-    with contextlib.suppress(KeyboardInterrupt), contextlib.closing(Village()) as village:
+def run(address: IPv4Address) -> int:
+    """Run the mesh until the user ends it, and return the exit status. Raises :class:`TestbedError`.
+
+    ``address``: where the dashboards listen.
+    """
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            signal.signal(number, signal.default_int_handler)
+    why_simulated = obstacle()
+    village = SimulatedVillage(address) if why_simulated else RealVillage(address)
+    with contextlib.suppress(KeyboardInterrupt), contextlib.closing(village):
+        if why_simulated:
+            print(f"{_SIMULATED}\n{why_simulated}\n")
         print(f"Starting a mesh of {len(NODES)} nodes: {', '.join(NODES)}.", flush=True)
         village.open()
-        devices = Devices(len(NODES), village.destinations)
+        devices = Devices([village.clients(realm) for realm in REALMS], village.destinations)
         devices.start()
         print(f"Devices now come and roam. Open the dashboard of {NODES[0]}:\n\n  {village.link(0)}\n")
-        if tunnel := ssh_tunnel(village.ports):
-            print(f"You are logged in with SSH, so first run this on the machine with your browser:\n\n  {tunnel}\n")
+        _print_way_in(village, address)
         print(_HELP)
-        for line in _typed_lines():
+        for line in _typed_lines("simulated mesh" if why_simulated else "mesh"):
             try:
                 _execute(shlex.split(line), village, devices)
             except (TestbedError, ValueError) as error:  # shlex refuses an open quotation
                 print(error)
     print("\nThe mesh is gone.")
     return 0
+
+
+def _print_way_in(village: Village, address: IPv4Address) -> None:
+    """Say how a browser on another machine, or outside the container, reaches the dashboards."""
+    if not address.is_loopback:
+        print(f"The dashboards listen on {address}, ports {_USUAL_PORTS}, and show nothing without the link's token.\n")
+    elif tunnel := ssh_tunnel(village.ports):
+        print(f"You are logged in with SSH, so first run this on the machine with your browser:\n\n  {tunnel}\n")
+    else:
+        print(f"In a container, publish the ports {_USUAL_PORTS}, and run `network-test play --listen 0.0.0.0`.\n")
 
 
 def ssh_tunnel(ports: Sequence[int]) -> str | None:
@@ -57,11 +84,11 @@ def ssh_tunnel(ports: Sequence[int]) -> str | None:
     return None
 
 
-def _typed_lines() -> Iterator[str]:
+def _typed_lines(prompt: str) -> Iterator[str]:
     """Yield the user's lines until `quit` or Ctrl-D. Without a terminal, the end of input does not end the mesh."""
     is_terminal = sys.stdin.isatty()
     while True:
-        print("\nmesh> " if is_terminal else "", end="", flush=True)
+        print(f"\n{prompt}> " if is_terminal else "", end="", flush=True)
         line = sys.stdin.buffer.readline().decode(errors="replace")
         if not line and not is_terminal:
             signal.pause()
@@ -74,9 +101,13 @@ def _execute(words: list[str], village: Village, devices: Devices) -> None:
     match words:
         case []:
             pass
+        case ["roam", device, name]:
+            _roam(devices, device, _running_realm(village, name))
         case ["stop", name]:
             village.stop(_realm(name))
             print(f"{name} is off, and so is its dashboard. Mobile devices move to other nodes.")
+            if name == NODES[0] and (others := village.destinations(None)):
+                print(f"Watch from {NODES[others[0]]}:\n  {village.link(others[0])}")
         case ["start", name]:
             village.start(_realm(name))
             print(f"{name} is running.")
@@ -90,10 +121,8 @@ def _execute(words: list[str], village: Village, devices: Devices) -> None:
         case ["list"]:
             _list(village, devices)
         case ["ctl", name, *arguments]:
-            if not village.is_running(_realm(name)):
-                raise TestbedError(f"{name} is off; type `start {name}`")
             with contextlib.suppress(KeyboardInterrupt):  # ends only `top` or `events --follow`
-                village.ctl(_realm(name), arguments)
+                village.ctl(_running_realm(village, name), arguments)
         case _:
             print(_HELP)
 
@@ -102,6 +131,26 @@ def _realm(name: str) -> int:
     if name not in NODES:
         raise TestbedError(f"there is no node {name!r}; choose one of {', '.join(NODES)}")
     return NODES.index(name)
+
+
+def _running_realm(village: Village, name: str) -> int:
+    realm = _realm(name)
+    if not village.is_running(realm):
+        raise TestbedError(f"{name} is off; type `start {name}`")
+    return realm
+
+
+def _roam(devices: Devices, device: str, realm: int) -> None:
+    if device not in MOBILE:
+        cause = f"{device} cannot move" if device in STATIONARY else f"there is no device {device!r}"
+        raise TestbedError(f"{cause}; choose one of {', '.join(MOBILE)}")
+    former = devices.send(device, realm)
+    try:
+        address = wait_until(lambda: devices.addresses(realm).get(device), _ROAM_TIMEOUT_S, "an address")
+    except TimeoutError:
+        print(f"{device} is at {NODES[realm]}, and still asks for an address.")
+    else:
+        print(f"{device} is at {NODES[realm]}, and {'kept' if address == former else 'got'} {address}.")
 
 
 def _list(village: Village, devices: Devices) -> None:

@@ -1,145 +1,147 @@
-"""The five nodes of ``network-test play``, and the failures that the user can cause."""
+"""The five nodes of ``network-test play`` and the failures that the user can cause, whether real or simulated."""
 
 from __future__ import annotations
 
+import errno
 import secrets
-import signal
 import socket
 import subprocess
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from ipaddress import IPv4Address
 from pathlib import Path
 
-from .. import kernel, layout
-from ..forwarder import Forwarder
-from ..links import Netlink
-from ..network import Network, TestbedError
-from ..nodes import Node, ctl_command
+from ...control_protocol.protocol import SOCKET_NAME
+from .. import kernel
+from ..dhcpclient import ClientGroup
+from ..network import TestbedError
+from ..nodes import NodeControl, ctl_command
 from ..waiting import wait_until
 
 NODES = ("town-hall", "bakery", "church", "school", "harbour")  # by realm
+REALMS = range(len(NODES))
 ISLAND = (3, 4)  # the realms that a split cuts off
 FIRST_PORT = 8670  # of the dashboards; with fixed ports, an SSH tunnel serves the next visit too
 
 # The links lose no packets, so the nodes need not wait long for each other.
 _ARGUMENTS = ("-N", "10.0.0.0/24", "-b", "2", "-t", "2")
-# Flags would override the user's edits in the dashboard.
-_SHARED_SETTINGS = ("lease-time=1m", f"options.routers={layout.GATEWAY}", f"options.dns-servers={layout.GATEWAY}")
+# Flags would override the user's edits in the dashboard. The village has no uplink, and so no router or DNS server.
+_SHARED_SETTINGS = ("lease-time=1m", "options.routers=[]", "options.dns-servers=[]")
 _START_TIMEOUT_S = 120.0  # in a fresh clone, each node first compiles its modules
 _POLL_S = 0.2
 
 
-def _listen(preferred_port: int) -> socket.socket:
+def _listen(address: IPv4Address, port: int) -> socket.socket:
+    """Open a dashboard's port. On loopback any free port will do, but a container publishes fixed ones."""
     try:
-        return socket.create_server(("127.0.0.1", preferred_port))
-    except OSError:
-        return socket.create_server(("127.0.0.1", 0))
+        return socket.create_server((str(address), port))
+    except OSError as error:
+        if error.errno != errno.EADDRINUSE:
+            raise TestbedError(f"cannot listen on {address}; name an address of this machine, or 0.0.0.0") from None
+        if not address.is_loopback:
+            raise TestbedError(f"port {port} is in use; end the program that has it, or leave out --listen") from None
+        return socket.create_server((str(address), 0))
 
 
-class Village:
-    """A mesh with a key, and each node's dashboard on a port of the machine's 127.0.0.1.
+class Village(ABC):
+    """A mesh with a key, and each node's dashboard on a port of ``address``. Raises :class:`TestbedError`."""
 
-    Construction moves the process into private namespaces, or raises :class:`TestbedError`.
-    """
-
-    def __init__(self) -> None:
-        # A socket stays in the namespace in which it was made. Threads must wait, since they forbid a user namespace.
-        listeners = [_listen(FIRST_PORT + realm) for realm in range(len(NODES))]
-        try:
-            kernel.isolate()
-        except OSError as error:
-            for listener in listeners:
-                listener.close()
-            raise TestbedError(
-                f"this system refuses network namespaces ({kernel.refusal_cause(error)}); {kernel.namespace_remedy()}. "
-                "`make demo` works without them."
-            ) from None
-        self._network = Network()
-        self._network.ensure(len(NODES))
-        with Netlink() as main:
-            main.add_bridge(layout.ISLAND_BRIDGE, layout.ISLAND_BRIDGE_MAC)
-            main.set_up(main.links()[layout.ISLAND_BRIDGE].index)
+    def __init__(self, address: IPv4Address) -> None:
+        self._address = address
+        self._listeners = [_listen(address, FIRST_PORT + realm) for realm in REALMS]
+        self.ports: list[int] = [listener.getsockname()[1] for listener in self._listeners]
+        host = "127.0.0.1" if address.is_unspecified else str(address)
+        self._dashboards = {name: f"http://{host}:{self.ports[realm]}/" for realm, name in enumerate(NODES)}
         self._token = secrets.token_hex(16)
-        self._token_file = self._write_secret("token", f"player {self._token}")  # named, so forms ask for no name
-        self._key_file = self._write_secret("key", secrets.token_hex(32))
-        self.ports = [
-            Forwarder(self._network.require_realm(realm), each, FIRST_PORT).port for realm, each in enumerate(listeners)
-        ]
-        self._nodes: dict[int, Node] = {}
+        # The token is named, so that forms ask for no name.
+        self._secrets = {"key-file": secrets.token_hex(32), "http-token-file": f"player {self._token}"}
+        if not address.is_loopback:  # with a token for readers, nobody reads without a token
+            self._secrets["http-read-token-file"] = secrets.token_hex(16)
         self._cut_off: Sequence[int] = ()
 
-    def _write_secret(self, name: str, secret: str) -> Path:
-        path = self._network.state / name
-        path.touch(mode=0o600)
-        path.write_text(secret)
-        return path
+    @abstractmethod
+    def clients(self, realm: int) -> ClientGroup:
+        """Return an empty group of clients on a node's client network."""
+
+    @abstractmethod
+    def is_running(self, realm: int) -> bool:
+        """Return whether a node runs."""
+
+    @abstractmethod
+    def stop(self, realm: int) -> None:
+        """Kill a node, so that it cannot tell its peers."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Kill all nodes, and remove their files."""
+
+    @abstractmethod
+    def _launch(self, realm: int, arguments: Sequence[str]) -> None:
+        """Start a node with its store and these flags of ``ddhcp``."""
+
+    @abstractmethod
+    def _directory(self, realm: int) -> Path:
+        """Return the directory of a node's files and control socket."""
 
     def link(self, realm: int) -> str:
         """Return the link that signs in to a node's dashboard."""
-        return f"http://127.0.0.1:{self.ports[realm]}/#token={self._token}"
+        return f"{self._dashboards[NODES[realm]]}#token={self._token}"
 
     def open(self) -> None:
         """Start all nodes, share their settings, and wait until each has addresses. Raises :class:`TestbedError`."""
-        for realm in range(len(NODES)):
-            self._launch(realm)
-        for realm, node in self._nodes.items():
-            self._wait(realm, node.is_responding)
+        for realm in REALMS:
+            self._launch(realm, self._set_up(realm))
+        for realm in REALMS:
+            self._wait(realm, NodeControl.is_responding)
         done = self.ctl(0, ["config", "set", *_SHARED_SETTINGS], capture=True)
         if done.returncode:
             raise TestbedError(f"{NODES[0]} refused the mesh's settings: {done.stderr.strip()}")
-        for realm, node in self._nodes.items():
-            self._wait(realm, node.blocks)
-
-    def close(self) -> None:
-        """Kill all nodes."""
-        for node in self._nodes.values():
-            node.stop(signal.SIGKILL)
-
-    def _launch(self, realm: int) -> None:
-        identity = ("--name", NODES[realm], "--key-file", str(self._key_file))
-        # On a UNIX socket the daemon would accept any Host header, so a foreign web page could read the dashboard.
-        http = ("--http", f"127.0.0.1:{FIRST_PORT}", "--http-token-file", str(self._token_file))
-        self._nodes[realm] = Node(self._network, realm, (*_ARGUMENTS, *identity, *http))
-
-    def _wait(self, realm: int, condition: Callable[[], object]) -> None:
-        node = self._nodes[realm]
-        wait_until(lambda: not node.running or condition(), _START_TIMEOUT_S, f"the start of {NODES[realm]}", _POLL_S)
-        if not node.running:
-            last_line = node.read_log().strip().rpartition("\n")[2]
-            raise TestbedError(f"{NODES[realm]} did not start: {last_line}")
-
-    def is_running(self, realm: int) -> bool:
-        """Return whether a node's daemon runs."""
-        return self._nodes[realm].running
+        for realm in REALMS:
+            self._wait(realm, NodeControl.blocks)
 
     def start(self, realm: int) -> None:
-        """Start a node again with its store, unless it runs. Raises :class:`TestbedError`."""
+        """Start a node again, unless it runs. Raises :class:`TestbedError`."""
         if not self.is_running(realm):
-            self._launch(realm)
-            self._wait(realm, self._nodes[realm].is_responding)
+            self._launch(realm, self._set_up(realm))
+            self._wait(realm, NodeControl.is_responding)
 
-    def stop(self, realm: int) -> None:
-        """Kill a node, so that it cannot tell its peers."""
-        self._nodes[realm].stop(signal.SIGKILL)
+    def _set_up(self, realm: int) -> list[str]:
+        """Write the files that a node lacks, and return its flags."""
+        directory = self._directory(realm)
+        directory.mkdir(mode=0o700, exist_ok=True)
+        arguments = [*_ARGUMENTS, "--name", NODES[realm]]
+        for flag, text in {"config": "mesh = true\n", **self._secrets}.items():
+            path = directory / flag
+            if not path.exists():  # the user may have rotated the key
+                path.touch(mode=0o600)
+                path.write_text(text)
+            arguments += [f"--{flag}", str(path)]
+        return arguments
+
+    def _wait(self, realm: int, condition: Callable[[NodeControl], object]) -> None:
+        control = NodeControl(self._directory(realm) / SOCKET_NAME)
+        wait_until(
+            lambda: not self.is_running(realm) or condition(control),
+            _START_TIMEOUT_S,
+            f"the start of {NODES[realm]}",
+            _POLL_S,
+        )
 
     def cut_off(self, realms: Sequence[int]) -> None:
         """Let these nodes hear only each other, and join all others. As on a radio, no node loses its carrier."""
         self._cut_off = realms
-        with Netlink() as main:
-            links = main.links()
-            for realm in self._nodes:
-                bridge = layout.ISLAND_BRIDGE if realm in realms else layout.SWARM_BRIDGE
-                main.set_master(links[layout.server_port(realm)].index, links[bridge].index)
+
+    def _are_apart(self, one: int, other: int) -> bool:
+        return (one in self._cut_off) != (other in self._cut_off)
 
     def destinations(self, origin: int | None) -> list[int]:
         """Return the other running nodes on the same side of any split as ``origin``; for None, on both sides."""
-        running = [realm for realm in self._nodes if realm != origin and self.is_running(realm)]
-        if origin is None:
-            return running
-        return [realm for realm in running if (realm in self._cut_off) == (origin in self._cut_off)]
+        running = [realm for realm in REALMS if realm != origin and self.is_running(realm)]
+        return [realm for realm in running if origin is None or not self._are_apart(realm, origin)]
 
     def ctl(self, realm: int, words: Sequence[str], *, capture: bool = False) -> subprocess.CompletedProcess[str]:
         """Run ``ddhcpctl`` on a node."""
-        command, environment = ctl_command(self._network, realm, words)
+        command, environment = ctl_command(self._directory(realm), words)
         return subprocess.run(
             command, env=environment, capture_output=capture, text=True, check=False, preexec_fn=kernel.die_with_parent
         )

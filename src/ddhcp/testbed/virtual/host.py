@@ -62,8 +62,8 @@ class VirtualHost:
 
     def history(self, arguments: Arguments) -> Deferred[replies.History]:
         """Raise :class:`RequestError`."""
-        raise RequestError("a simulated node keeps no lease history")
+        raise RequestError("a simulated node keeps no lease history, whatever its settings")
 
     def reload(self, *, dry_run: bool = False) -> replies.Reloaded:
         """Raise :class:`RequestError`."""
-        raise RequestError("a simulated node has no configuration file to reload")
+        raise RequestError("a simulated node cannot reload its configuration file")

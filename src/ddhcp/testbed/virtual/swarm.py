@@ -55,6 +55,18 @@ class Swarm:
         self.disks.append(Disk())
         self.addresses.append(b"\xfe\x80" + bytes(13) + bytes((len(self.nodes),)))
 
+    def install_core(self, number: int, node: Node) -> None:
+        """Replace a node, keeping its disk, or add the next one. The new node is off until :meth:`start_core`."""
+        if number == len(self.nodes):
+            self.add(node)
+        self.nodes[number] = node
+        self.stopped.add(number)
+
+    def start_core(self, number: int, *, has_carrier: bool = True) -> None:
+        """Start a newly installed node from its disk."""
+        self.stopped.discard(number)
+        self._boot(number, has_carrier=has_carrier)
+
     def _boot(self, number: int, *, has_carrier: bool = True) -> None:
         self.feed(number, e.ClientLinkUp(self.client_link(number)))
         self.feed(number, self.disks[number].start_event())
