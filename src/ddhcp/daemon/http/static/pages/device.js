@@ -21,11 +21,10 @@ export function State({ device }) {
 }
 
 // Returns [text, the reason if the time is unknown].
-export function lastSeen({ heard_ago_s: ago, leases, node }) {
+export function lastSeen({ heard_ago_s: ago, leases }) {
   if (ago !== null) return [`${duration(ago)} ago`];
   if (!leases.length) return ["no lease", "No server has a lease for this device."];
-  if (!node) return ["no report", "The server that holds the lease has not reported it."];
-  return ["not renewed yet", "Unknown. Its server has restarted or taken over since the last renewal. Times of renewals are not stored."];
+  return ["unknown", "Unknown. Its server is silent, or has restarted or taken over since the last renewal. Times of renewals are not stored."];
 }
 
 const isFixed = ({ values }) => values.address || values.prefix;
