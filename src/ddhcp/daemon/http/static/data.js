@@ -12,6 +12,11 @@ const pollers = new Map(); // the interval of each
 
 export const status = shared({}); // {data, error, at: when the data came} of /status
 
+export const partnersOf = ({ redundancy }) => redundancy.peers.filter((peer) => peer.partner);
+
+// Takes the status. Failover partners are no mesh nodes, but together they can be one place of a mesh.
+export const isInMesh = (data) => Boolean(data?.mesh_node || (data?.mesh && partnersOf(data).length > 0));
+
 // With `isUrgent`, as after the user's own change, there is no pause first.
 export const refresh = (isUrgent) => pollers.forEach((_, request) => request(isUrgent));
 // Leases change too often for what is polled rarely, such as the whole configuration.

@@ -1,7 +1,7 @@
 // Failover partners at a glance. The tiles come from the status, and the devices from this server's copies of all
 // leases, so an open page makes no server ask another.
 
-import { poll, status } from "../data.js";
+import { partnersOf, poll, status } from "../data.js";
 import { duration, nodeName, plain } from "../format.js";
 import { Panel } from "../parts.js";
 import { href } from "../route.js";
@@ -15,8 +15,6 @@ const MAX_EVENTS = 4; // as tall as the tiles
 const EMPTY = "New devices will appear here, and servers that are lost or back.";
 
 const watched = shared(emptyScene(Date.now() / 1000)); // outlasts a visit to another page
-
-export const partnersOf = ({ redundancy }) => redundancy.peers.filter((peer) => peer.partner);
 
 function serversOf(data) {
   const own = { name: data.name, address: data.address, client_address: data.client_address, state: "this node", phase: "this server" };

@@ -2,7 +2,7 @@
 
 import { get, read, saveFile, TIMEOUT_MS, withQuery } from "../api.js";
 import { checkedFile, Input, openChange } from "../change.js";
-import { status, useData } from "../data.js";
+import { isInMesh, status, useData } from "../data.js";
 import { count, duration, INFINITE_S, nodeName, plain, plural, shortList } from "../format.js";
 import { editEntry } from "../forms.js";
 import { Action, Button, Empty, Head, Loading, Panel, Pill, showNotice, SortHeadings } from "../parts.js";
@@ -66,7 +66,7 @@ function Row({ device }) {
         <a class="name" href=${href("devices", device.id)}>${deviceName(device)}</a>
         ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
         ${device.maker && html`<p class="quiet small clip narrow">${device.maker}</p>`}
-        ${device.node && status.get().data?.mesh && html`<p class="quiet small clip place">at ${plain(device.node)}</p>`}
+        ${device.node && isInMesh(status.get().data) && html`<p class="quiet small clip place">at ${plain(device.node)}</p>`}
         ${refusal && html`<p class="quiet small">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
       </td>
       <td class="addresses mono">

@@ -1,10 +1,10 @@
 // The first page: whether devices get addresses, whether they would after a failure, and what needs attention.
 
 import { get, send } from "../api.js";
-import { refresh, status, useData } from "../data.js";
+import { isInMesh, partnersOf, refresh, status, useData } from "../data.js";
 import { count, dateAndTime, plain, plural, shortList } from "../format.js";
 import { Glance } from "../mesh/glance.js";
-import { Partners, partnersOf } from "../mesh/partners.js";
+import { Partners } from "../mesh/partners.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
 import { Problem } from "../remedies.js";
 import { href } from "../route.js";
@@ -63,7 +63,7 @@ function Charts({ data }) {
   });
   const series = (name, figure) => [...samples.map((sample) => [sample.time, sample[name]]), [(samples.at(-1)?.time ?? 0) + interval / 2, figure]];
   const [leases4, leases6] = leaseCounts(data);
-  const hasAll = data.peers.known <= partnersOf(data).length && data.peers.known <= data.replicas;
+  const hasAll = !data.mesh_node && data.peers.known <= partnersOf(data).length && data.peers.known <= data.replicas;
   // [title, figure, points, note]
   const charts = [
     [hasAll ? "Leases" : "Leases on this server", leases4 + leases6, series("served", leases4 + leases6), data.ipv6 && `${count(leases4)} IPv4, ${count(leases6)} IPv6`],
@@ -116,7 +116,7 @@ export function Overview() {
     if (isOutdated) runCheck().catch(console.warn);
     else if (further.length && Date.now() / 1000 > at + RECHECK_S) runCheck(check.get()).catch(console.warn);
   }, [current]);
-  const isMesh = Boolean(current.data?.mesh);
+  const hasPicture = isInMesh(current.data) && current.data.mesh !== null; // null until a second node is known
   const hasPartners = current.data && partnersOf(current.data).length > 0;
   const service = html`<p id="service" role="status">${plain(devices.text)}</p>`;
   const replication = problems.length === 0 && html`<p class="quiet small">${failover.text}</p>`;
@@ -125,7 +125,7 @@ export function Overview() {
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
     <//>
-    ${isMesh ? html`
+    ${hasPicture ? html`
       <${Glance} data=${current.data} isOffline=${Boolean(current.error)} verdict=${[service, replication]} level=${devices.level}>
         <${ProblemList} id="problems" problems=${problems} networks=${networks} />
         ${checked}
@@ -139,6 +139,6 @@ export function Overview() {
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
       ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
     <//>
-    ${isMesh && html`<${ThisNode} data=${current.data}><${Redundancy} failover=${failover} stop=${stop} /><//>`}
-    ${!isMesh && current.data && html`<${Charts} data=${current.data} />`}`;
+    ${hasPicture && html`<${ThisNode} data=${current.data}><${Redundancy} failover=${failover} stop=${stop} /><//>`}
+    ${!hasPicture && current.data && html`<${Charts} data=${current.data} />`}`;
 }

@@ -1,6 +1,6 @@
 // The servers and their states, and how to add one.
 
-import { status, useData } from "../data.js";
+import { partnersOf, status, useData } from "../data.js";
 import { count, duration, nodeName, plain, plural } from "../format.js";
 import { Empty, Head, Loading, Panel, Pill, Prose } from "../parts.js";
 import { Remedy } from "../remedies.js";
@@ -90,7 +90,7 @@ function ServerList({ data }) {
 export function Servers({ query }) {
   const { data, error } = status.use();
   const heard = useNodeCount(data?.mesh);
-  const hasList = data && (!data.mesh || data.redundancy.peers.some((peer) => peer.partner));
+  const hasList = data && (!data.mesh || partnersOf(data).length > 0);
   return html`
     <${Head} title="Servers" note=${heard && plain(heard.text)} tabs=${TABS} />
     ${!data && html`<${Loading} error=${error} />`}
