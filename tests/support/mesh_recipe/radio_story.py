@@ -75,6 +75,11 @@ class Story:
                 with recovery(f"The {name} is {what}", self.devices):
                     mishap()
                 eventually(lambda: " 0% " in self.phone.run(f"ping -q -c 15 {OUTSIDE} || true"), "a steady link")
+            radio.unplug()
+            time.sleep(30)  # the unit fails several times
+            with recovery(f"The {name} returns after 30 s", self.devices):
+                radio.plug(self.middle.network)
+        assert "hairpin on" in self.middle.run("bridge -details link show dev wlan0")
 
     def roam(self) -> None:
         for node in (self.first, self.second):
@@ -106,7 +111,7 @@ class Story:
         connection = self.village.connect(self.phone)
         node.switch_on()
         eventually(partial(self.phone.reaches, node.address), "the node's return")
-        print(self.phone.run(f"ping -q -c 40 {OUTSIDE}"))  # longer than an election
+        self.phone.run(f"ping -q -c 40 {OUTSIDE}")  # longer than an election
         expect_alive(connection)
 
     def lay_a_cable(self) -> None:
