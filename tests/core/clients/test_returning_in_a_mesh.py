@@ -63,7 +63,7 @@ def test_an_aged_node_keeps_a_bounded_number_and_gives_up_the_longest_absent():
     mesh.visit(150)
     crowd = {client: mesh.held[client] for client in mesh.arrive(40, at=0)}
     mesh.run_for(ABSENCE_S)
-    assert 32 <= mesh.blocks()[0] <= 34
+    assert 24 <= mesh.blocks()[0] <= 26
     assert mesh.come_back(crowd) == crowd
 
 
