@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import random
+from dataclasses import replace
+
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.dhcp import constants as c
@@ -468,16 +471,18 @@ def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
 @pytest.mark.first_case_quick
 @pytest.mark.parametrize("a", [0, 1])
 def test_a_restart_does_not_revive_a_retired_servers_claims_of_blocks_that_were_released(a):
-    """With ``lone_start_s``, the survivor keeps no blocks for absent clients."""
-    lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120, lone_start_s=1)
+    """Beside a mesh node, in so small a pool, the survivor keeps no blocks for absent clients."""
+    lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120)
     for client in lan.arrive(40):
         lan.give_back(client, at=a)
     lan.kill(a)
     lan.feed(1 - a, e.RetirePeer(lan.addresses[a]))
+    lan.add(Node(replace(lan.shared_config(), is_mesh_node=True, spare_leases=0), random.Random(2)))
+    lan.start(2)
     lan.run_for(10 * LEAD_S)
     assert lan.logged("blocks-given-up") == {1 - a}
     lan.start(1 - a)
-    assert fills_the_range(lan, 0)
+    assert len(lan.arrive(SIZE, at=1 - a)) == SIZE
 
 
 @pytest.mark.slow

@@ -157,7 +157,8 @@ def test_the_member_that_takes_a_block_over_restores_its_redundancy() -> None:
 
 
 def test_a_block_that_is_given_up_leaves_all_disks() -> None:
-    swarm = claimed(3, replace(CONFIG, spare_leases=0))
+    tight = replace(CONFIG.pool, prefix_len=25)  # with room, the block would be kept for its absent client
+    swarm = claimed(3, replace(CONFIG, pool=tight, spare_leases=0))
     swarm.client_sends(0, message(c.DISCOVER))
     swarm.run_for(5)
     lease(swarm, 0)

@@ -15,6 +15,7 @@ from ddhcp.daemon.logs.recent import RecentEvents
 
 FIRST = 0x0A000000
 CLIENTS = 3000
+PRESENT = [dotted(at) for at in range(FIRST, FIRST + CLIENTS) if at % 3]  # ended leases fill the last pages
 MAC = "02:00:00:00:00:01"
 
 
@@ -59,7 +60,7 @@ def clients(of: Queries, **changes: Any) -> Any:
 def test_the_first_page_does_not_fetch_all_clients() -> None:
     loop = Loop()
     found = asyncio.run(clients(Queries(loop, RecentEvents()), skip=5))
-    assert [row["address"] for row in found["clients"]] == [dotted(FIRST + n) for n in range(5, 15)]
+    assert [row["address"] for row in found["clients"]] == PRESENT[5:15]
     assert found["total"] == CLIENTS
     assert loop.rows_returned < CLIENTS / 5
 
@@ -80,7 +81,7 @@ def test_a_quick_page_takes_one_request() -> None:
 
 def test_a_descending_page_is_sorted_over_all_clients() -> None:
     found = asyncio.run(clients(Queries(Loop(), RecentEvents()), descending=True))
-    assert found["clients"][0]["address"] == dotted(FIRST + CLIENTS - 1)
+    assert found["clients"][0]["address"] == PRESENT[-1]
     assert found["total"] == CLIENTS
 
 
