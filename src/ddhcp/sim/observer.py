@@ -45,7 +45,6 @@ _CLAIM = struct.Struct("!IHB")  # block index, seconds, a zero byte
 _INDEX = struct.Struct("!I")
 _LEASE_TAIL = struct.Struct("!II16s")  # xid, seconds, chaddr, after the address
 _LEASE_MESSAGE_SIZE = HEADER_SIZE + 4 + _LEASE_TAIL.size  # a wide one has 4 bytes more
-_SWARM_NAME = slice(8, 14)  # in the header: prefix, prefix length and block size
 _COMMAND_AT = 14
 _COUNT_AT = 15  # the number of entries
 MAX_VIOLATIONS = 20  # recorded per invariant and run
@@ -171,7 +170,7 @@ class Observer:
         if receiver is not None:
             for on_unicast in self.on_unicast:
                 on_unicast(number, receiver)
-        if data[_SWARM_NAME] != self._swarm:
+        if _swarm_of(data) != self._swarm:
             return  # from a foreign node
         self.multicasts += receiver is None
         if command == UPDATECLAIM:
@@ -185,7 +184,7 @@ class Observer:
     def swarm_lost(self, number: int, data: bytes, rate: float) -> None:
         """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
         data = unverified_content(data)
-        if data[_SWARM_NAME] == self._swarm and _command_of(data) == UPDATECLAIM:
+        if _swarm_of(data) == self._swarm and _command_of(data) == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate, was_sent=False)
 
     def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, was_sent: bool = True) -> None:
@@ -296,6 +295,11 @@ class Observer:
         if record is None:
             return [f"block {index}: never claimed"]
         return [f"block {index}: {at:.1f} n{number} claims {timeout_s} s" for at, number, timeout_s in record.history]
+
+
+def _swarm_of(data: bytes) -> bytes:
+    """Return the header's prefix, prefix length and block size."""
+    return data[8:14]
 
 
 def _command_of(data: bytes) -> int:
