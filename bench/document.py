@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from bench import rounds
-from bench.machine import describe
+from bench.machine import build_name, describe
 from bench.network import ROOT
 from bench.rounds import Results, comparable, undisturbed
 from bench.scenarios import (
@@ -28,7 +28,6 @@ from bench.scenarios import (
 )
 from bench.sections import FURTHER_RESULTS, MARK, paragraph, replace_section, table
 from bench.statistics import Spread, ratios, spread
-from ddhcp.sim.evaluation.comparison_table import Row, replace_rows
 
 PAGES = (ROOT / "docs/explanation/performance.md", FURTHER_RESULTS, ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
@@ -39,14 +38,11 @@ _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
 _FULL = [each for each in _DHCP if not each.is_brief]
 _WRITTEN = [each for each in _DHCP if each.writes_renewals]
 _UNWRITTEN = [each for each in _DHCP if not each.writes_renewals]
-_UNSURE = "\N{DAGGER}"
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
 
 def fill(text: str, results: Results) -> str:
-    """Insert benchmark results into a page. Raises ValueError if an end marker or a row of the README is missing."""
-    if MARK.format("headlines") in text:
-        text = replace_rows(text, _headline_rows(results))
+    """Insert benchmark results into a page. Raises ValueError if an end marker is missing."""
     for name, make in SECTIONS.items():
         if MARK.format(name) in text:
             text = replace_section(text, name, make(results))
@@ -210,7 +206,10 @@ def _variants(results: Results) -> str:
         ]
 
     heads = ["new clients /s", "ratio to Kea", "CPU µs each", "written renewals /s", "ratio to Kea"]
-    return table(["one server", *heads, "slowest of a burst, ms"], map(row, (DDHCP, *SINGLE.variants)))
+    single = table(["one server", *heads, "slowest of a burst, ms"], map(row, (DDHCP, *SINGLE.variants)))
+    rate = _median(results, f"{PAIR.name} {PURE}", "acquire", "per_s")
+    ratio = _range(_ratio(results, PAIR, "acquire", PURE))
+    return f"{single}\n\nA pair in pure Python serves {rate} new clients a second; the ratio to Kea's pair is {ratio}."
 
 
 def _others(results: Results) -> str:
@@ -298,70 +297,25 @@ def _details(results: Results) -> str:
     return table(["case", "result"], rows.items())
 
 
-def _has_lower_rate(results: Results, scenario: Scenario, phase: str) -> bool:
-    return verdict(_ratio(results, scenario, phase)) == SLOWER
-
-
-def _work_of(scenario: Scenario) -> str:
-    work = "DHCPv6" if scenario.is_ipv6 else "DHCPv4"
-    if scenario.is_brief:
-        work = "renewals that need no write"
-    elif scenario.is_routed:
-        work += " across two locations"
-    elif scenario.is_relayed:
-        work += " behind relays"
-    return work
-
-
-def _where_kea_leads(results: Results) -> str:
-    """Say where Kea has a higher rate than the compiled build in all rounds."""
-    slower = [each for each in _DHCP if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew"))]
-    sentences = []
-    for servers, rival in ((1, "A single Kea server"), (2, "Kea's pair")):
-        if work := [_work_of(each) for each in slower if each.servers == servers]:
-            kinds = " and ".join(filter(None, (", ".join(work[:-1]), work[-1])))
-            sentences.append(f"{rival} is faster at {kinds}.")
-    if _has_lower_rate(results, SINGLE, "ramp"):
-        sentences.append("In the first seconds of a rush, a single Kea server serves more new clients.")
-    return " ".join(sentences)
-
-
-def _headline_rows(results: Results) -> list[Row]:
-    """Return the README's rows beside Kea. The build that its install command gives comes first."""
-    build = "compiled" if results["machine"]["is_compiled"] else "pure"
-
-    def row(title: str, scenario: Scenario, phase: str, figure: str = "per_s") -> Row:
-        measured, kea = _both(results, scenario, phase, figure)
-        ours = f"{measured} {build}"
-        if PURE in scenario.variants:
-            ours = f"{_median(results, f'{scenario.name} {PURE}', phase, figure)} pure, {ours}"
-        if figure == "per_s" and UNDECIDED in verdict(_ratio(results, scenario, phase)):
-            ours += _UNSURE
-        return Row(title, ours, kea)
-
-    return [
-        row("one server: new clients a second", SINGLE, "acquire"),
-        row("one server: written renewals a second", SINGLE, "renew"),
-        row("one server: slowest of 200 clients at once, ms", SINGLE, "burst", "slowest_ms"),
-        row("one server: new relayed clients a second", RELAYED, "acquire"),
-        row("one server: new DHCPv6 clients a second", IPV6, "acquire"),
-        row("a pair: new clients a second", PAIR, "acquire"),
-    ]
+def _new_client_ratios(results: Results, *, is_faster: bool) -> str:
+    """List the set-ups in which ddhcp serves more new clients than Kea in all rounds, or fewer."""
+    titles = {PAIR.name: "as a pair", SINGLE.name: "as one server", IPV6.name: "as one DHCPv6 server"}
+    found = {title: _ratio(results, SCENARIOS[name], "acquire") for name, title in titles.items()}
+    wanted = "faster" if is_faster else SLOWER
+    cases = [f"{title} ({_times(x.median)} times)" for title, x in found.items() if x and verdict(x) == wanted]
+    return " and ".join(cases) or "nowhere"
 
 
 def _headlines(results: Results) -> str:
-    """Return the note on the README's rows beside Kea."""
+    """Return the README's two sentences on speed: where ddhcp leads Kea, and where it trails."""
     machine = results["machine"]
-    sentences = [
-        f"These are [measurements](docs/explanation/performance.md) of ddhcp {machine['version']}",
-        f"and Kea {machine['kea']} on {machine['cores']} cores.",
-        "ddhcp probes each IPv4 address and syncs each lease to disk, while Kea does neither.",
-        _where_kea_leads(results),
-        f"An idle ddhcp uses {_memory_mb(results, 'small')} to {_memory_mb(results, 'empty')} of memory.",
-    ]
-    if any(_UNSURE in row.ddhcp for row in _headline_rows(results)):
-        sentences.append(f"{_UNSURE} means that ddhcp won some runs, and Kea others.")
-    return paragraph(" ".join(filter(None, sentences)))
+    pure = _ratio(results, SINGLE, "acquire", PURE)
+    return paragraph(
+        f"In [new clients a second](docs/explanation/performance.md), {build_name(machine)} leads Kea {machine['kea']} "
+        f"{_new_client_ratios(results, is_faster=True)}, although only ddhcp probes addresses and syncs each lease. "
+        f"It trails {_new_client_ratios(results, is_faster=False)}, and one server of the pure build has "
+        f"{_times(pure.median) if pure else NOT_MEASURED} times Kea's rate."
+    )
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {

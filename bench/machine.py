@@ -14,6 +14,7 @@ from bench import kea
 from bench.servers import is_compiled
 from bench.statistics import quantile_ms
 from ddhcp import __version__
+from ddhcp.sim.evaluation.commit import measured_commit
 
 _SYNC_SAMPLES = 200
 _KERNEL_THREAD = 0x00200000  # PF_KTHREAD, among the flags in /proc/PID/stat
@@ -31,7 +32,7 @@ def machine(directory: Path) -> dict[str, object]:
     with open("/proc/meminfo") as information:
         memory_kb = int(information.readline().split()[1])
     return {
-        "version": __version__,
+        "version": f"{__version__} (commit {measured_commit()})",
         "is_compiled": is_compiled(),
         "kea": kea.version(),
         "processor": processor(),

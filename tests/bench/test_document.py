@@ -87,20 +87,12 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     found = complete()
     for run in found["runs"]["ipv6 ddhcp"]:
         run["acquire"] = {"per_s": 500}
-    for ours, theirs in zip(found["runs"]["single ddhcp"], found["runs"]["single kea"], strict=True):
-        ours["ramp"], theirs["ramp"] = {"per_s": 400}, {"per_s": 1000}
     for run in found["runs"][f"single {PURE}"]:
         run["acquire"] = {"per_s": 300}
     status, page = write(found)
     assert status == 0
-    assert "of ddhcp 0.5.0 and Kea 3.0.4 on 2 cores" in page
-    assert "| one server: new clients a second | 300 pure, 2,000 compiled | 1,000 |" in page
-    assert "| a pair: new clients a second | 2,000 pure, 2,000 compiled | 1,000 |" in page
-    assert "at once, ms | 250 pure, 250 compiled | 4 |" in page
-    assert "DHCPv6 clients a second | 500 compiled | 1,000 |" in page
-    assert "\N{DAGGER}" not in page
-    assert "A single Kea server is faster at DHCPv6. In the first seconds of a rush, a single Kea" in page
-    assert "pair is faster" not in page
+    assert "compiled build of ddhcp 0.5.0 leads Kea 3.0.4 as a pair (2.0 times) and as one server (2.0 times)," in page
+    assert "It trails as one DHCPv6 server (0.50 times), and one server of the pure build has 0.30 times" in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
 
@@ -140,29 +132,24 @@ def test_a_row_without_results_is_marked_not_measured() -> None:
     assert "| a pair | not measured | not measured | not measured | not measured |" in report(results(1000))
 
 
-def test_the_headlines_say_too_that_rounds_disagree(write) -> None:
+def test_the_headlines_claim_no_lead_if_rounds_disagree(write) -> None:
     found = complete()
     found["runs"]["single ddhcp"][0]["acquire"] = {"per_s": 900}
     assert "| faster; rounds disagree |" in SECTIONS["new clients"](found)
-    page = write(found)[1]
-    assert "2,000 compiled\N{DAGGER} |" in page
-    assert "\N{DAGGER} means" in page
+    assert "as one server (" not in write(found)[1]
 
 
 def test_a_tie_with_a_lower_median_is_no_lead_of_kea(write) -> None:
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "pair is faster" not in write(found)[1]
+    assert "It trails nowhere" in write(found)[1]
 
 
-def test_the_headline_is_the_written_renewal(write) -> None:
+def test_written_and_unwritten_renewals_stand_apart() -> None:
     found = complete()
     for written, unwritten in zip(found["runs"]["pair ddhcp"], found["runs"]["unwritten-pair ddhcp"], strict=True):
         written["renew"], unwritten["renew"] = {"per_s": 6000}, {"per_s": 9000}
-    for run in found["runs"]["single ddhcp"]:
-        run["renew"] = {"per_s": 7000}
-    assert "written renewals a second | 2,000 pure, 7,000 compiled |" in write(found)[1]
     assert "| a pair | 6,000 |" in SECTIONS["written renewals"](found)
     assert "| a pair | 9,000 |" in SECTIONS["renewals"](found)
 
@@ -187,19 +174,6 @@ def test_only_marked_sections_are_replaced() -> None:
     assert "old" not in filled
     assert "Kea 3.0.4" in filled
     assert fill(filled, results()) == filled
-
-
-def test_the_benchmark_rewrites_every_row_of_the_comparison_but_those_of_the_mesh() -> None:
-    figures = re.findall(r"^\| .*? \| \d.*", README, re.MULTILINE)
-    filled = fill(README, complete())
-    kept = [row for row in figures if row in filled]
-    assert kept
-    assert kept == [row for row in figures if row in README.partition(MARK.format("mesh"))[0]]
-
-
-def test_a_renamed_row_is_an_error() -> None:
-    with pytest.raises(ValueError, match="has no row 'a pair"):
-        fill(README.replace("| a pair:", "| two servers:"), complete())
 
 
 def test_a_mark_without_an_end_is_an_error() -> None:

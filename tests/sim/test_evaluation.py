@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp.sim.evaluation import projection
+from ddhcp.sim.evaluation.central import CentralServer
 from ddhcp.sim.evaluation.document import END, MARK, fill_readme, page
 from ddhcp.sim.evaluation.duplicates import FORGOTTEN_BLOCK, NO_SPLIT, OWNED_BLOCK, UNUSED_BLOCK
 from ddhcp.sim.evaluation.lived_in import service_figures
@@ -92,18 +93,40 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
     for seed, duplicates in enumerate((0, 700, 0)):
         run = replace(classic.run, kind="ours", seed=seed)
         results.append(replace(classic, run=run, figures=classic.figures | {"duplicates": duplicates}))
+        results.append(replace(classic, scenario="recipe", run=run, figures=classic.figures | {"duplicates": 0}))
     published = (Path(__file__).parents[2] / "README.md").read_text()
-    readme = fill_readme(
-        re.sub(rf"\| (addresses given|renumbered|waits|multicasts|bytes) .*? \||{MARK}", r"\g<0> outdated", published),
-        results,
-    )
-    row = "addresses given to two devices | 0 (700) |"
-    assert row in page(results, [])
-    assert row in readme
+    readme = fill_readme(published.replace(MARK, f"{MARK} outdated"), results)
+    assert "addresses given to two devices | 0 (700) |" in page(results, [])
+    assert re.search(r"to two devices \| 0 of 3 .*\n\| ... in a /27 \| 1 of 3 ", readme)
     assert "outdated" not in readme
-    assert "median of 3 runs" in " ".join(readme.split())
-    assert re.findall(r"\| one server.*", readme) == re.findall(r"\| one server.*", published)
+    assert "median of 3 seeds" in " ".join(readme.split())
     assert readme.endswith(published.partition(END)[2])
+
+
+def test_a_central_server_renumbers_nobody_and_leaves_an_island_without_addresses() -> None:
+    mesh = CentralServer(Run("ours", 2, clients=1))
+    mesh.start()
+    mesh.populate()
+    lease_left_s = mesh.clients_at(1)[0].lease_ends_at - mesh.now
+    mesh.split([1], 1000)
+    mesh.run_for(1000)
+    assert mesh.offline_s() == pytest.approx(1000 - lease_left_s, abs=1)
+    mesh.run_for(100)
+    assert all(client.holds_address for client in mesh.clients.values())
+    assert mesh.renumbered == 0
+
+
+def test_a_device_that_returns_after_its_lease_is_counted_apart() -> None:
+    mesh = Mesh(Run("classic", 2, clients=1))
+    mesh.start()
+    mesh.populate()
+    (sleeper,) = mesh.clients_at(0)
+    sleeper.go_off()
+    mesh.kill(0)
+    mesh.run_for(1000)
+    mesh.connect(sleeper, 1)
+    mesh.run_for(200)
+    assert (mesh.renumbered, mesh.renumbered_on_return, mesh.count_devices()) == (0, 1, 2)
 
 
 def test_every_mesh_of_ddhcp_alone_has_a_key() -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from .evaluation.campaigns import campaign_lines, mixed_lines
 from .evaluation.document import fill_readme, page
-from .evaluation.measurement import KEYED, Grid, Measurement, measure, select
+from .evaluation.measurement import KEYED, LIVED_IN, Grid, Measurement, measure, select
 from .evaluation.mesh import CLIENTS_PER_NODE, KINDS, Run
 from .evaluation.plots import plot_all
 from .memory import LARGE_NODES, use_large_pages
@@ -21,11 +21,11 @@ FULL_SIZES = (10, 40, 100, 1000)
 
 
 def _load(path: Path) -> list[Measurement]:
-    """Read the results of earlier runs. Rows without a scenario, which versions before 0.8 wrote, are skipped."""
+    """Read the results of earlier runs. Rows without a commit, which versions before 0.11 wrote, are skipped."""
     if not path.exists():
         return []
     rows = [json.loads(line) for line in path.read_text().splitlines()]
-    return [Measurement(**row | {"run": Run(**row["run"])}) for row in rows if "scenario" in row]
+    return [Measurement(**row | {"run": Run(**row["run"])}) for row in rows if "commit" in row]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -72,7 +72,7 @@ def _belongs(result: Measurement, options: argparse.Namespace) -> bool:
     The tables do not show these parameters, so other results must be left out. ``--nodes`` applies only to the
     lived-in mesh.
     """
-    is_other_mesh = result.scenario in ("lived-in", "routers") and result.run.nodes != options.nodes
+    is_other_mesh = result.scenario in LIVED_IN and result.run.nodes != options.nodes
     lacks_key = result.run.kind == KEYED and not result.run.has_key
     return result.run.clients == options.clients and not is_other_mesh and not lacks_key
 

@@ -13,9 +13,9 @@ from statistics import median
 
 from ... import __version__
 from . import projection
-from .comparison_table import Row, replace_rows
 from .duplicates import NO_SPLIT, OWNED_BLOCK
 from .measurement import COMPARED, TITLES, Measurement, select, values
+from .scenarios import RECIPE_PREFIX_LEN
 
 MARK = "<!-- measured: mesh -->"
 END = "<!-- end -->"
@@ -28,15 +28,17 @@ _LIVED_IN = {  # the row title of each figure
     "duplicates": "addresses given to two devices",
     **{cause: f"... {cause}" for cause in _AVOIDABLE},
     "duplicate seconds": "address-seconds with two devices",
-    "renumbered": "renumbered devices",
+    "minutes offline": "time without an address, minutes of all devices",
+    "renumbered": "address changes of connected devices",
+    "renumbered on return": "... and of devices that return after their lease",
     "long waits": "waits above 10 s",
     "median wait": "median wait, s",
     "longest wait": "longest wait, s",
     "multicasts": "multicasts a second",
     "packets": "packets a second",
-    "bytes": "bytes a second",
+    "bytes": "bytes a second between servers",
 }
-_HEADLINES = ("duplicates", "renumbered", "long waits", "multicasts", "bytes")
+_HEADLINES = ("minutes offline", "long waits", "renumbered", "renumbered on return", "bytes")
 _EVENTS = (  # scenario, figure, title
     ("life-cycle", "packets", "life cycle packets a second: no clients, no changes"),
     ("renewals", "bytes", "bytes a second while devices only renew"),
@@ -74,9 +76,10 @@ a model of the C daemon; the others run the daemon's core, without management me
 real daemons, and larger simulated meshes.
 
 Nodes are diskless, and have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), leases of 300 s and {clients}
-devices each. The pool is the power of two nearest to four times the devices and spare leases. Traffic is that between
-all nodes, in Ethernet frames. A multicast counts once, although every radio repeats it. Cells give the median of
-{seeds}, and in brackets the worst, if that differs. Meshes of ddhcp alone have a key, as after `ddhcp init --mesh`.
+devices each. Unless stated, the pool is the power of two nearest to four times the devices and spare leases.
+Traffic is that between all nodes, in Ethernet frames. A multicast counts once, although every radio repeats it.
+Cells give the median of {seeds}, and in brackets the worst, if that differs.
+Meshes of ddhcp alone have a key, as after `ddhcp init --mesh`.
 
 ## A lived-in mesh
 
@@ -87,9 +90,22 @@ all nodes, in Ethernet frames. A multicast counts once, although every radio rep
 * A quarter are not heard by one other node for 20 minutes.
 * Four islands last 1, 5, 25 and 120 minutes. Devices also roam to and from them.
 
-A wait lasts from connecting, or from losing the address, until the ACK. A device that was off until its lease ended
-does not count as renumbered. Loss strikes multicasts and unicasts alike. The second and third row count the avoidable
-duplicates. The others arose across a split, in a block that was unused or that a reboot made look unused.
+A wait lasts from connecting, or from losing the address, until the ACK. A device whose lease still runs has an address
+while it waits. Address changes are events, so one device may count several times; most follow a move to or from an
+island. The two rows below "addresses given to two devices" count the avoidable duplicates. The others arose across a
+split, in a block that was unused or that a reboot made look unused. Other seeds can give a higher worst count.
+
+### In the recipe's pool
+
+The central server is a model that never fails, forgets no device, and is out of reach only from islands. An island's
+devices need their addresses only to reach each other, or an uplink on that island. The devices' own DHCP packets,
+which cross the mesh to a central server, are not counted.
+
+{recipe}
+
+### In a tight pool
+
+The pool is a {tight}. Loss strikes multicasts and unicasts alike.
 In the column "routers", each node sets its clock forward, by an hour or by 200 days, 10 to 30 minutes after a boot.
 
 {lived_in}
@@ -130,10 +146,12 @@ New devices, roaming and faults are not included.
 def page(results: _Results, campaigns: Sequence[str]) -> str:
     """Return the page. ``campaigns``: the lines about simulations with random faults."""
     text = _PAGE.format(
-        version=__version__,
+        version=_version(results),
         clients=results[0].run.clients,
         extent=_extent(results),
         seeds=_seeds(results),
+        recipe=_lived_in_table(_recipe_columns(results)),
+        tight=_tight_pool(results),
         lived_in=_lived_in_table(_all_columns(results)),
         events=_events_table(results),
         by_type=_types_table(results),
@@ -143,21 +161,38 @@ def page(results: _Results, campaigns: Sequence[str]) -> str:
 
 
 def fill_readme(text: str, results: _Results) -> str:
-    """Replace the mesh's rows in the README and their marked note, if it has that note."""
+    """Replace the README's marked section on meshes, if it has one."""
     before, _, rest = text.partition(MARK)
     if END not in rest:
         return text
-    ours = select(results, "lived-in", kind="ours", loss=_losses(results)[0])
-    classic = select(results, "lived-in", kind="classic", loss=_losses(results)[0])
-    rows = [
-        Row(_LIVED_IN[figure], _cell(values(ours, figure)), _cell(values(classic, figure))) for figure in _HEADLINES
-    ]
+    columns = {title: runs for title, runs in _recipe_columns(results).items() if title != TITLES["mixed"]}
+    rows = [[_LIVED_IN[figure], *(_cell(values(runs, figure)) for runs in columns.values())] for figure in _HEADLINES]
+    rows.append(["runs that gave an address to two devices", *map(_runs_with_duplicate, columns.values())])
+    tight = columns | _all_columns(results)  # the pool's size does not matter to the central server
+    rows.append([f"... in a {_tight_pool(results)}", *(_runs_with_duplicate(tight[title]) for title in columns)])
     note = (
-        f"The mesh is a [simulation](docs/development/evaluation.md) of ddhcp {__version__} with a key, and of a "
-        f"model of ddhcpd, through three hours of reboots, power cuts and islands. {_extent(results)} "
-        f"Cells give the median of {len(ours)} runs, and in brackets the worst."
+        f"This is a [simulation](docs/development/evaluation.md) of ddhcp {_version(results)} through three hours of "
+        f"reboots, power cuts and islands, in the recipe's /{RECIPE_PREFIX_LEN}. {_extent(results)} Classic ddhcpd is "
+        "a model too, and the central server never fails. Bytes leave out management messages. "
+        f"Cells give the median of {_seeds(results)}, and in brackets the worst."
     )
-    return replace_rows("\n\n".join([before + MARK, textwrap.fill(note, _WIDTH), END + rest.partition(END)[2]]), rows)
+    table = _table(["a mesh", *columns], rows)
+    return "\n\n".join([before + MARK, table, textwrap.fill(note, _WIDTH), END + rest.partition(END)[2]])
+
+
+def _version(results: _Results) -> str:
+    return f"{__version__} (commit {', '.join(sorted({each.commit for each in results}))})"
+
+
+def _tight_pool(results: _Results) -> str:
+    return f"/{select(results, 'lived-in')[0].run.setup().pool_prefix_len}"
+
+
+def _recipe_columns(results: _Results) -> dict[str, list[Measurement]]:
+    """Return the runs in the recipe's pool by the title of their column."""
+    columns = {title: select(results, "recipe", kind=kind) for kind, title in TITLES.items()}
+    columns["one central server (model)"] = select(results, "central")
+    return {title: runs for title, runs in columns.items() if runs}
 
 
 def _losses(results: _Results) -> list[float]:
@@ -167,7 +202,8 @@ def _losses(results: _Results) -> list[float]:
 def _extent(results: _Results) -> str:
     """Return the sentence that states the size of the lived-in mesh."""
     setup = select(results, "lived-in")[0].run.setup()
-    return f"{setup.nodes} nodes serve {setup.clients} devices from a /{setup.pool_prefix_len}."
+    devices = median(values(select(results, "lived-in"), "devices"))
+    return f"{setup.nodes} nodes serve {setup.clients} devices at a time, and about {round(devices, -1):.0f} in all."
 
 
 def _seeds(results: _Results) -> str:
@@ -176,7 +212,7 @@ def _seeds(results: _Results) -> str:
 
 
 def _all_columns(results: _Results) -> dict[str, list[Measurement]]:
-    """Return the runs of the lived-in mesh by the title of their column."""
+    """Return the runs in the tight pool by the title of their column."""
     columns = {}
     for loss in _losses(results):
         suffix = f", {loss:.0%} loss" if loss else ""
@@ -188,7 +224,12 @@ def _all_columns(results: _Results) -> dict[str, list[Measurement]]:
 
 def _lived_in_table(columns: dict[str, list[Measurement]]) -> str:
     rows = [[title, *(_cell(values(runs, figure)) for runs in columns.values())] for figure, title in _LIVED_IN.items()]
-    return _table(["", *columns], rows)
+    return _table(["", *columns], [["runs with a duplicate", *map(_runs_with_duplicate, columns.values())], *rows])
+
+
+def _runs_with_duplicate(runs: _Results) -> str:
+    counts = values(runs, "duplicates")
+    return f"{sum(map(bool, counts))} of {len(counts)}"
 
 
 def _events_table(results: _Results) -> str:

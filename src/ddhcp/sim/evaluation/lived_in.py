@@ -148,9 +148,9 @@ class LivedIn:
         mesh.engine.after(self._plan.one_way_s, mesh.network.cuts.pop, node)
 
 
-def lived_in(run: Run, plan: Plan = FULL) -> dict[str, float]:
-    """Return what the devices of a lived-in mesh notice, and the traffic per second."""
-    mesh = Mesh(run)
+def lived_in(run: Run, plan: Plan = FULL, *, model: type[Mesh] = Mesh, **changes: object) -> dict[str, float]:
+    """Return what the devices of a lived-in mesh notice, and the traffic per second. ``changes``: as for ``Mesh``."""
+    mesh = model(run, **changes)
     mesh.start()
     mesh.populate()
     mesh.take_traffic()
@@ -171,6 +171,9 @@ def service_figures(mesh: Mesh) -> dict[str, float]:
         **dict.fromkeys(CAUSES, 0),
         "duplicate seconds": mesh.addresses.duplicate_seconds,
         "renumbered": mesh.renumbered,
+        "renumbered on return": mesh.renumbered_on_return,
+        "devices": mesh.count_devices(),
+        "minutes offline": mesh.offline_s() / 60,
         "waits": len(waits_s),
         "long waits": sum(wait_s > LONG_WAIT_S for wait_s in waits_s),
         "median wait": statistics.median(waits_s),

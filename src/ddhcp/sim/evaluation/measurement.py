@@ -11,23 +11,26 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from ..memory import uncollected
+from .commit import measured_commit
 from .mesh import Run
 from .scenarios import SCENARIOS
 
 COMPARED = ("ours", "classic")  # the kinds that run every scenario
 KEYED = "ours"  # the kind with a key; classic nodes can have none
 TITLES = {"ours": "ddhcp", "classic": "classic", "mixed": "mixed"}
+LIVED_IN = ("lived-in", "recipe", "central", "routers")  # the scenarios that play the same events
 MEDIUM_NODES = 40
 
 
 @dataclass(frozen=True)
 class Measurement:
-    """The figures of one run of a scenario, and the CPU time that the run took."""
+    """The figures of one run of a scenario, the CPU time that the run took, and the commit that ran."""
 
     scenario: str
     run: Run
     figures: dict[str, float]
     took_s: float
+    commit: str = "unknown"
 
 
 @dataclass(frozen=True)
@@ -48,9 +51,9 @@ class Grid:
             for loss in losses:
                 for seed in self.seeds:
                     yield "lived-in", self._run(kind, self.lived_in_nodes, loss, seed)
-            if kind == "ours":
+            for name in ("recipe", "central", "routers") if kind == "ours" else ("recipe",):
                 for seed in self.seeds:
-                    yield "routers", self._run(kind, self.lived_in_nodes, 0.0, seed)
+                    yield name, self._run(kind, self.lived_in_nodes, 0.0, seed)
             if kind in COMPARED:
                 yield from self._single_events(kind)
 
@@ -81,7 +84,7 @@ def measure(cell: tuple[str, Run]) -> Measurement:
     began_at = time.process_time()
     with uncollected():
         figures = SCENARIOS[scenario](run)
-    return Measurement(scenario, run, figures, time.process_time() - began_at)
+    return Measurement(scenario, run, figures, time.process_time() - began_at, measured_commit())
 
 
 def select(results: Iterable[Measurement], scenario: str, **fields: object) -> list[Measurement]:

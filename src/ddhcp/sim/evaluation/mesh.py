@@ -67,6 +67,7 @@ class Mesh(Simulation):
     """A mesh that a scenario drives. ``changes`` replace fields of the run's setup.
 
     ``renumbered``: how often a device got another address, although it had not let its lease end while it was off.
+    ``renumbered_on_return``: how often that happened to a device that had.
     """
 
     def __init__(self, run: Run, **changes: object) -> None:
@@ -78,6 +79,10 @@ class Mesh(Simulation):
                 host.reconfigure(replace(host.config, keys=KeyRing(key, (key,))))
         self.splits: list[Split] = []
         self.renumbered = 0
+        self.renumbered_on_return = 0
+        self._offline_s = 0.0
+        self._offline_since: dict[int, float] = {}  # by client
+        self._returning: set[bytes] = set()  # the hardware addresses whose lease ended while they were off
         self.unicasts_to_dead = 0
         self._waits_s: list[float] = []
         self._waiting_since: dict[int, float] = {}  # by client; unlike ``Client.waiting_since``, not reset by a NAK
@@ -108,15 +113,15 @@ class Mesh(Simulation):
         """Connect a device to a node's client network."""
         has_slept_too_long = not client.holds_address and client.number not in self._waiting_since
         if has_slept_too_long:
-            self._last_address.pop(client.chaddr, None)
+            self._returning.add(client.chaddr)
         self._begin_wait(client)
         client.join(self.hosts[node])
 
     def replace_device(self, client: Client, node: int) -> None:
         """Let a device leave without a RELEASE, and a new device arrive at a node."""
         client.go_off()
-        self._begin_wait(client)
         client.replace_device(self.hosts[node])
+        self._begin_wait(client)
 
     def clients_at(self, node: int) -> list[Client]:
         """Return the devices that last connected to a node."""
@@ -184,12 +189,26 @@ class Mesh(Simulation):
         """Return the sorted waits for an ACK, including those that a device gave up and those that still last."""
         return sorted([*self._waits_s, *(self.now - since for since in self._waiting_since.values())])
 
+    def offline_s(self) -> float:
+        """Return the part of all waits in which the devices had no address."""
+        return self._offline_s + sum(self.now - since for since in self._offline_since.values())
+
+    def count_devices(self) -> int:
+        """Return how many different devices have had an address."""
+        return len(self._last_address)
+
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         super().acknowledged(client, host, granter, client_state)
+        self._count_ack(client, host)
+
+    def _count_ack(self, client: Client, host: Host) -> None:
         self._end_wait(client)
         former = self._last_address.get(client.chaddr, client.address)
         self._last_address[client.chaddr] = client.address
-        if former != client.address:
+        if client.chaddr in self._returning:
+            self._returning.remove(client.chaddr)
+            self.renumbered_on_return += former != client.address
+        elif former != client.address:
             self.renumbered += 1
             self.note(f"c{client.number} is renumbered at n{host.number}, from {as_text(former)}")
 
@@ -200,14 +219,22 @@ class Mesh(Simulation):
     def expired(self, client: Client) -> None:
         self._begin_wait(client)
 
+    def address_dropped(self, client: Client) -> None:
+        super().address_dropped(client)
+        if client.number in self._waiting_since:
+            self._offline_since.setdefault(client.number, self.now)
+
     def went_off(self, client: Client) -> None:
         super().went_off(client)
         self._end_wait(client)
 
     def _begin_wait(self, client: Client) -> None:
         self._waiting_since.setdefault(client.number, self.now)
+        if not client.holds_address:
+            self._offline_since.setdefault(client.number, self.now)
 
     def _end_wait(self, client: Client) -> None:
+        self._offline_s += self.now - self._offline_since.pop(client.number, self.now)
         since = self._waiting_since.pop(client.number, None)
         if since is None:
             return

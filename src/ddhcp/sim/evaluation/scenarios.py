@@ -10,12 +10,17 @@ from functools import partial
 
 from ...core.config import DEFAULT_BLOCK_BITS
 from . import single_events
+from .central import CentralServer
 from .lived_in import SHORT, lived_in, routers
 from .mesh import Run
 from .slow_router import slow_reboot
 
+RECIPE_PREFIX_LEN = 17  # the pool of the mesh guide's recipe
+
 SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "lived-in": lived_in,
+    "recipe": partial(lived_in, pool_prefix_len=RECIPE_PREFIX_LEN),
+    "central": partial(lived_in, model=CentralServer, pool_prefix_len=RECIPE_PREFIX_LEN),
     "routers": routers,
     "short": partial(routers, plan=SHORT),
     "classic-returns": single_events.classic_returns,
