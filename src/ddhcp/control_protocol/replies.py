@@ -291,7 +291,7 @@ class Status(NamedNode, KeyAndConfig):
     client_interfaces: list[str]
     clients_missing: Annotated[list[str], "Client interfaces that are not served"]
     simulated: NotRequired[Annotated[bool, "Whether this node runs on the virtual network of `network-test play`"]]
-    dashboards: NotRequired[Annotated[list[Dashboard], "The dashboards of the failover partners"]]
+    dashboards: NotRequired[Annotated[list[Dashboard], "The dashboards of the partners, or of a few mesh nodes"]]
     store: Annotated[str, one_of("sqlite", "memory")]
     store_error: str | None
     pool: PoolSize

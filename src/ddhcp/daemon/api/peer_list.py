@@ -22,6 +22,9 @@ def list_peers(node: Node, cluster: ClusterDispatcher, limit: int, now: float) -
         peers = [*inspect.absent(now), *peers]
     members = {peer.address for peer in mesh.members}
     missing = {peer.address for peer in mesh.missing}
+    if inspect.is_mesh_node:  # an open page lists the nodes, and needs somewhere to go if this one dies
+        heard = [peer.address for peer in reversed(mesh.members) if peer.state == "up" and peer.address not in missing]
+        cluster.evidence.ask_for_dashboards(heard, now)
     blocks = inspect.blocks_by_peer()
     rows = []
     listed = {peer.address for peer in sorted(peers, key=lambda peer: peer.address in missing)[-limit:]}

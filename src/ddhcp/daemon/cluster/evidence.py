@@ -61,6 +61,8 @@ SUBNETS_PER_S: Final = 50  # with more than 500 subnets, partners are asked less
 TRIAL_S: Final = 5.0  # from a trial's first request to its last reply, at most
 TRIAL_TIMEOUTS_S: Final = (1.0,) * 10  # a peer replies when its trial is over
 TRIAL_REPLAY_S: Final = 12.0  # for which a repeated request gets the same result
+MAX_DASHBOARDS: Final = 4  # of other mesh nodes; any one of them shows the whole mesh
+DASHBOARDS_EVERY_S: Final = 300.0  # while somebody watches the list of nodes
 MAX_PACKED_BYTES: Final = 1 << 19
 _LATE_NUMBERS: Final = 1024  # by which a delayed request may be behind; a restarted peer begins at a random number
 _DASHBOARD: Final = re.compile(r"https?://([0-9.]+|\[[0-9a-f:]+\]):[0-9]{1,5}/")
@@ -110,6 +112,12 @@ def _dated(report: Report, at: float) -> Dated:
     return Dated(report, at, {each.network: each for each in report.subnets})
 
 
+def _dashboard_in(report: Report) -> str:
+    """Return the URL of a peer's dashboard, or "". The URL becomes a link, so it must be at the peer's address."""
+    url = _DASHBOARD.fullmatch(report.dashboard)
+    return report.dashboard if url and url[1].strip("[]") in report.identifiers else ""
+
+
 def _milliseconds(seconds: float) -> int:
     """Convert a duration for a report. Infinity becomes ``NEVER``."""
     return age(0.0, seconds)
@@ -150,6 +158,8 @@ class Evidence:
         self.reports: dict[NodeIdentity, Dated] = {}
         self.checked: dict[NodeIdentity, Dated] = {}
         self.latest: OrderedDict[NodeIdentity, Dated] = OrderedDict()
+        self.mesh_dashboards: dict[NodeIdentity, str] = {}
+        self._dashboards_due_at = -math.inf
         self._report_requests: Requests[m.ReportReply] = Requests(round_trips)
         self._trial_requests: Requests[m.ReportReply] = Requests(round_trips, TRIAL_TIMEOUTS_S, measures=False)
         self._due_at = 0.0
@@ -173,10 +183,11 @@ class Evidence:
 
         A slow round must end first, because a new request makes a peer discard its previous report.
         """
-        is_idle = self._report_requests.is_idle and self._trial_requests.is_idle
-        if self._node.subnets.reach.has_partners and is_idle:
-            return self._due_at
-        return math.inf
+        return self._due_at if self._node.subnets.reach.has_partners and self._is_idle else math.inf
+
+    @property
+    def _is_idle(self) -> bool:
+        return self._report_requests.is_idle and self._trial_requests.is_idle
 
     def run(self, now: float) -> None:
         """Repeat unanswered requests, and ask the partners if that is due."""
@@ -233,12 +244,21 @@ class Evidence:
         }
 
     def dashboard_of(self, peer: NodeIdentity) -> str:
-        """Return the URL of a peer's dashboard, or "". The URL becomes a link, so it must be at the peer's address."""
-        if peer not in self.latest:
-            return ""
-        report = self.latest[peer].report
-        url = _DASHBOARD.fullmatch(report.dashboard)
-        return report.dashboard if url and url[1].strip("[]") in report.identifiers else ""
+        """Return the URL of a peer's dashboard, or ""."""
+        return _dashboard_in(self.latest[peer].report) if peer in self.latest else ""
+
+    def ask_for_dashboards(self, peers: Sequence[NodeIdentity], now: float) -> None:
+        """Renew ``mesh_dashboards`` from the reports of the first few ``peers``, unless that was done recently."""
+        if not (peers and self._is_idle and now >= self._dashboards_due_at and self.dashboard()):
+            return
+        self._dashboards_due_at = now + DASHBOARDS_EVERY_S
+
+        def on_fetched(fetched: dict[NodeIdentity, tuple[Report, float]]) -> None:
+            urls = {peer: _dashboard_in(report) for peer, (report, _) in fetched.items()}
+            useless = ("", self.dashboard())  # nodes may listen on their common address
+            self.mesh_dashboards = {peer: url for peer, url in urls.items() if url not in useless}
+
+        self._fetch(Report, self._report_requests, peers[:MAX_DASHBOARDS], now).map(on_fetched)
 
     def current(self, now: float) -> dict[NodeIdentity, Dated]:
         """Return the reports of the last round. A node without partners gets only a fresh report of its own."""

@@ -16,7 +16,8 @@ FORWARDED: Final[dict[str, str]] = {}
 
 
 def other_dashboards(node: Node, evidence: Evidence, now: float) -> list[replies.Dashboard]:
-    """Return the dashboards that the partners have reported. Mesh nodes exchange no regular reports."""
-    urls = [(node_name(node, peer), evidence.dashboard_of(peer)) for peer in evidence.of_partners(now)]
-    urls += [(name, url) for name, url in FORWARDED.items() if name != node.config.name]
+    """Return the dashboards that the partners, or a few mesh nodes, have reported."""
+    reported = evidence.mesh_dashboards | {peer: evidence.dashboard_of(peer) for peer in evidence.of_partners(now)}
+    forwarded = [(name, url) for name, url in FORWARDED.items() if name != node.config.name]
+    urls = forwarded or [(node_name(node, peer), url) for peer, url in reported.items()]
     return [{"name": name, "url": url} for name, url in sorted(urls) if url]
