@@ -51,7 +51,7 @@ def test_defaults_are_the_classic_ones() -> None:
     given = parsed("")
     assert (given[schema.SERVER_INTERFACE], given[schema.CLIENT_INTERFACES]) == ("server0", ("client0",))
     config = node_config(given, IPv4Network("10.0.0.0/24"))
-    assert config == NodeConfig(Pool(0x0A000000, 24, 32))
+    assert config == NodeConfig(Pool(0x0A000000, 24, 32), expects_mesh=True)
     assert (config.tentative_timeout_s, config.block_timeout_s) == (12, 60)
     assert (config.needless_timeout_s, config.spare_leases, config.lease_time_s) == (300, 2, 300)
     assert config.learning_phase

@@ -390,7 +390,7 @@ def uncommented(text: str) -> str:
 
 
 def test_the_example_is_a_valid_file_as_it_is_and_changes_nothing() -> None:
-    assert node_config(read(example()), NETWORK) == node_config(Settings(), NETWORK)
+    assert node_config(read(example()), NETWORK) == node_config(read(""), NETWORK)
 
 
 def test_the_example_has_every_setting_and_is_valid_with_all_of_them() -> None:

@@ -63,8 +63,18 @@ def test_an_aged_node_keeps_a_bounded_number_and_gives_up_the_longest_absent():
     mesh.visit(150)
     crowd = {client: mesh.held[client] for client in mesh.arrive(40, at=0)}
     mesh.run_for(ABSENCE_S)
-    assert 24 <= mesh.blocks()[0] <= 26
+    assert 24 <= mesh.blocks()[0] <= 28
     assert mesh.come_back(crowd) == crowd
+
+
+@pytest.mark.slow
+def test_an_aged_node_serves_further_visitors_without_new_claims():
+    mesh = Mesh(2)
+    mesh.visit(130)
+    mesh.logs.clear()
+    for _ in range(10):
+        mesh.visit(3)
+    assert not mesh.logged("blocks-claimed")
 
 
 @pytest.mark.slow

@@ -311,7 +311,7 @@ class FreeAddresses:
         """Return whether a block has vacated addresses, and is not beyond its scope's limit of them."""
         block = self._blocks[index]
         return bool(block.ranks) and any(
-            block.ranks.get(address) == VACATED and self._subnet_of(block, address).surplus() < len(block.free)
+            block.ranks.get(address) == VACATED and not self._subnet_of(block, address).can_spare(len(block.free))
             for address in block.free
         )
 

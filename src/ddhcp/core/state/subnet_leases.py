@@ -16,6 +16,7 @@ from ..instants import LONG_AGO
 from .client_index import ClientIndex
 from .ranks import VACATED
 
+RELEASE_MARGIN: Final = 12  # addresses between the surplus that begins a claim and the one that releases a block
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 
@@ -91,6 +92,10 @@ class SubnetLeases:
     def surplus(self) -> int:
         """Return by how many the trusted and vacated addresses exceed ``max_vacated``; negative if they are fewer."""
         return self.free_as_safe_as(VACATED) - self.max_vacated
+
+    def can_spare(self, count: int) -> bool:
+        """Return whether so many free addresses can be released, without the next few clients causing a new claim."""
+        return self.surplus() - count >= min(self.max_vacated, RELEASE_MARGIN)
 
     def count_free_at(self, node: NodeIdentity, change: int) -> None:
         """Adjust the number of free addresses at another node."""
