@@ -130,6 +130,19 @@ def test_a_silent_node_delays_no_answer_to_a_rebooting_device(learning_phase):
     assert mesh.exchange(c.REQUEST, 101, 0, ciaddr=address) is None  # the silent node may have leased the address
 
 
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize(("nodes", "at"), [(2, 1), (4, 1), (4, 2), (4, 3)])
+def test_an_address_that_a_stopped_node_has_kept_is_refused_and_a_running_lease_is_not(nodes, at):
+    mesh = Mesh(nodes)
+    (absent,) = mesh.visit(1)
+    (present,) = mesh.arrive(1, at=0)
+    mesh.stop(0)
+    for client, expected in ((present, c.ACK), (absent, c.NAK)):
+        mesh.exchange(c.REQUEST, client, at, options=[(50, mesh.held[client])])
+        mesh.run_for(1.5)
+        assert [answer.message.message_type for answer in mesh.answers] == [expected]
+
+
 def test_a_rebooting_device_hurries_the_claim_of_its_block():
     mesh = Mesh(2)
     address = unclaimed_address(mesh)

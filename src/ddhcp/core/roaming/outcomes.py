@@ -15,6 +15,7 @@ class RenewalAnswered:
     request: ClientRequest
     address: Address
     lease_s: int | None
+    has_owner_stopped: bool = False  # cleanly, and none of its replicas has confirmed a lease
 
 
 @dataclass(slots=True)

@@ -173,6 +173,10 @@ class Forwarding(Component):
 
     def _on_timeout(self, forward: Forward, now: float) -> None:
         self._context.count("swarm.forwards_unanswered")
+        owner = self._peers.get(forward.owner)
+        if owner is not None and owner.has_left and may_have_replicas(owner) and self._context.is_replicated:
+            event = RenewalAnswered(forward.request, forward.address, None, has_owner_stopped=True)
+            self._context.internal_events.append(event)
 
     def on_answer(self, message: LeaseMessage, peer: Peer, now: float) -> None:
         """Handle a peer's reply to a forwarded REQUEST. A refusal (LEASENAK) counts only from the address's owner."""

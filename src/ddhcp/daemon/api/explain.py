@@ -77,7 +77,7 @@ _REASONS = {
     "not-ours": "this server does not manage the address",
     "reserved-for-another": "the address is reserved for another client",
     "another-reserved": "another address is reserved for this client",
-    "no-owner": "no server owns the address's block, so the address is foreign or outdated. The client starts over",
+    "no-owner": "no running server owns the address, so it is foreign or outdated. The client starts over",
     "wrong-network": "the address is not in the client's subnet",
     "in-use": "another client holds the address",
     "not-available": "the address cannot be leased now, or the client holds another one",

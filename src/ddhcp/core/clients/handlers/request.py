@@ -399,7 +399,10 @@ class RequestHandler(Component):
         exchange = self._exchanges.resumed(event.request)
         if exchange is None:
             return
-        if event.lease_s is None:  # no node has answered for the address
+        if event.has_owner_stopped:  # as for an unclaimed block; the owner may merely have kept the address
+            if self._sharing.is_mesh_node and self._context.config.policy.authoritative and not exchange.in_use:
+                self._replies.nak(exchange, "no-owner", event.address, now)
+        elif event.lease_s is None:  # no node has answered for the address
             self._without_owner(exchange, event.address, now)
         elif event.lease_s:  # the granted time; 0 is a refusal
             self._committer.withdraw_offer(exchange)  # the client chose a peer with the same server identifier
