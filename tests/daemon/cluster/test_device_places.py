@@ -23,8 +23,8 @@ PLACES = ("hall", "bakery", "church", "school", "harbour")
 class Village(VirtualCluster):
     """Four phones have got their leases at the hall, and roamed to the other nodes, of which only two have copies."""
 
-    def __init__(self, seed=0):
-        config = replace(CONFIG, is_mesh_node=True, lease_time_s=3600)
+    def __init__(self, seed=0, lease_time_s=3600):
+        config = replace(CONFIG, is_mesh_node=True, lease_time_s=lease_time_s)
         self.swarm = VirtualSwarm(len(PLACES), config, seed=seed)
         self.hosts = [Host(self.swarm, number) for number in range(len(PLACES))]
         self.swarm.on_memo = lambda node, effect: self.hosts[node].api.cluster.receive(effect, self.swarm.now)
@@ -108,3 +108,29 @@ def test_neither_a_split_nor_its_end_invents_a_roam(seed):
         seen |= shown
     village.renew_all()
     assert village.shown_by(viewer) == village.truth
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("split_rounds", [1, 2])
+@pytest.mark.parametrize("island", [(1, 4), (2, 3)], ids=str)
+def test_phones_that_renew_steadily_keep_their_places_after_a_split(island, split_rounds):
+    """A replica on the island renews for its neighbour, and may take the block over, which then has two owners."""
+    village = Village(lease_time_s=60)
+
+    def renew():
+        for phone, address in village.phones.items():
+            village.move(address, phone, phone)
+
+    renew()
+    village.swarm.cut = lambda one, other: (one in island) != (other in island)
+    for _ in range(split_rounds):
+        village.swarm.run_for(22)
+        renew()
+    village.swarm.cut = lambda one, other: False
+    for _ in range(5):  # a renewal at every half of the lease time
+        village.swarm.run_for(3)
+        for node in (0, *island):
+            assert village.shown_by(node) == village.truth
+            rows = village.hosts[node].ask("leases", everywhere=True, after="0.0.0.1")["leases"]
+            assert len({row["lessor"] for row in rows}) == 1  # all four addresses are of one block
+        renew()

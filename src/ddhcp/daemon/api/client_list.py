@@ -117,10 +117,13 @@ class ClientList:
         if isinstance(client, StoredLease):
             here = inspect.sighting(client.address)
             is_mere_copy = here.heard_at is None and inspect.lease(client.address) is None
+            # After a split, a replica or a second owner of the block may have granted the latest renewal.
+            reported = self._report_of(client) if inspect.is_mesh_node else None
+            if reported is not None and _is_later(_sighting(reported), here):
+                return reported, _sighting(reported)
             return client, None if is_mere_copy else here
         report = client.client
-        serving_node = report.at or client.source
-        seen = Sighting(serving_node, _timestamp(client.at, report.since_s), _timestamp(client.at, report.heard_s))
+        seen = _sighting(client)
         here = inspect.sighting(report.address)
         # A replica that renews a lease tells the owner only after a while.
         replica = inspect.record(report.address) if _is_later(here, seen) else None
@@ -128,6 +131,18 @@ class ClientList:
         if replica is not None and is_running and replica.identity == self._lease(client).identity:
             return replica, here
         return client, seen
+
+    def _report_of(self, lease: StoredLease) -> ReportedLease | None:
+        """Return a peer's report of a running lease, unless the lease has been renewed since that report."""
+        reports, _ = self._reports(lease.address, 1)
+        for reported in reports:
+            report = reported.client
+            is_running = report.address == lease.address and report.state == lease.state == "leased"
+            if is_running and self._lease(reported).identity == lease.identity:
+                renewed_at = self._node.inspect.renewed_at(lease.address)
+                if renewed_at is None or renewed_at <= reported.at + SAME_RENEWAL_S:
+                    return reported
+        return None
 
     def running(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return the running leases among ``limit`` clients from address ``first``, and the next address."""
@@ -152,7 +167,12 @@ class ClientList:
         """Return up to ``limit`` clients by ascending address, each from its best source, and the next address."""
         own_leases, next_own = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
         reports, next_reported = self._reports(first, limit)
-        replicas, next_replica = self._replicas(first, limit, now)
+        # A node that declines to share its leases must not have them listed through their replicas either.
+        result = self._lease_query.result
+        private = {node for node, why in result.missing.items() if why == "private"} if result is not None else set()
+        if private:
+            reports = [reported for reported in reports if self._owner(reported, now) not in private]
+        replicas, next_replica = self._replicas(first, limit, private, now)
         # Begin with the peers' reports. This node's lease replaces a report, unless only the report is of a running
         # lease. A replica fills a gap, or replaces an outdated report.
         chosen: dict[int, AnyClient] = {reported.client.address: reported for reported in reports}
@@ -208,15 +228,14 @@ class ClientList:
     def _binding(self, client: AnyClient) -> Binding6:
         return self._node.inspect.slots.binding(client) if isinstance(client, StoredLease) else client.client.binding
 
-    def _replicas(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
-        """Return the local replicas of running leases, and the next cursor.
+    def _replicas(
+        self, first: int, limit: int, private: set[NodeIdentity], now: float
+    ) -> tuple[list[StoredLease], int | None]:
+        """Return the local replicas of running leases, except those of ``private`` nodes, and the next cursor.
 
         They stand in for nodes that do not reply, and for leases granted since the last query.
         """
-        result = self._lease_query.result
         inspect = self._node.inspect
-        # A node that declines to share its leases must not have them listed through their replicas either.
-        private = {node for node, why in result.missing.items() if why == "private"} if result is not None else set()
 
         def is_listed(lease: StoredLease) -> bool:
             return lease.expires_at > now and inspect.copied_from(lease.address) not in private
@@ -237,12 +256,15 @@ class ClientList:
         return lease_row(self._lease(source), self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect)
 
     def _owner(self, client: ReportedLease, now: float) -> NodeIdentity:
-        """Return the owner of a reported lease. A node also reports the leases that it renews for a silent owner."""
+        """Return the owner of a reported lease. A node also reports the leases that it renews for their owner."""
         result = self._lease_query.result
-        if result is None or not result.missing:
+        missing = result.missing if result is not None else {}
+        was_forwarded = bool(client.client.at) and self._node.inspect.is_mesh_node
+        if not missing and not was_forwarded:
             return client.source
         block = self._node.inspect.block_at(client.client.address, now)
-        return block.owner_address if block is not None and block.owner_address in result.missing else client.source
+        owner = NO_PEER if block is None else block.owner_address
+        return owner if owner in missing or (was_forwarded and any(owner)) else client.source
 
     def _lease(self, client: AnyClient) -> StoredLease:
         """Return a client's lease, converting a peer's report.
@@ -296,10 +318,16 @@ def _is_newer(replica: StoredLease, listed: AnyClient | None) -> bool:
     return replica.state == "leased" and not is_reported
 
 
-def _is_later(sighting: Sighting, reported: Sighting) -> bool:
+def _sighting(reported: ReportedLease) -> Sighting:
+    report = reported.client
+    since = _timestamp(reported.at, report.since_s)
+    return Sighting(report.at or reported.source, since, _timestamp(reported.at, report.heard_s))
+
+
+def _is_later(sighting: Sighting, other: Sighting) -> bool:
     if sighting.heard_at is None:
         return False
-    return reported.heard_at is None or sighting.heard_at > reported.heard_at + SAME_RENEWAL_S
+    return other.heard_at is None or sighting.heard_at > other.heard_at + SAME_RENEWAL_S
 
 
 def _state(client: AnyClient) -> str:

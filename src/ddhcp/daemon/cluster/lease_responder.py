@@ -47,20 +47,23 @@ class LeaseResponder:
         return ClientsReply(request.number, tuple(clients), following or 0)
 
     def _reported(self, first: int, now: float) -> tuple[list[StoredLease], int | None]:
-        """Return a page of this node's own leases, and of those that it renews for a silent owner.
+        """Return a page of this node's own leases, and of those that it has renewed in their owner's stead.
 
-        Until the takeover, no other node could tell where the latter's clients have gone.
+        No other node could tell where the latter's clients are: the owner is silent, or the renewal was forwarded to
+        this node, and a replicated record does not say from where.
         """
         inspect = self._node.inspect
         ipv6 = first >= FIRST_SLOT
         own, next_own = inspect.leases(first, _PAGE_LEASES, ipv6=ipv6)
         silent = inspect.silent_nodes(now)
-        if not silent:
+        if not silent and not inspect.is_mesh_node:
             return own, next_own
 
         def stands_in(lease: StoredLease) -> bool:
-            is_renewed_here = lease.state == "leased" and inspect.was_last_granted_here(lease.address)
-            return is_renewed_here and inspect.copied_from(lease.address) in silent
+            if lease.state != "leased" or not inspect.was_last_granted_here(lease.address):
+                return False
+            was_forwarded = bool(inspect.place(lease.address))
+            return was_forwarded or inspect.copied_from(lease.address) in silent
 
         copies, next_copy = inspect.leases(first, _PAGE_LEASES, stands_in, copies=True, ipv6=ipv6)
         following = min(filter(None, (next_own, next_copy)), default=None)
