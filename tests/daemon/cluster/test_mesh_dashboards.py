@@ -32,6 +32,18 @@ def test_nodes_are_asked_only_while_somebody_watches_and_then_rarely():
     assert list(watch(mesh)) == [NAMES[1]]
 
 
+def test_a_missing_node_is_offered_last():
+    mesh = mesh_with_dashboards("10.0.0.2", "10.0.0.3", "10.0.0.4")
+    first, second = watch(mesh)
+    mesh.isolate(NAMES.index(first))
+    pass_time(mesh, 1)
+    mesh.run(0, "leases", everywhere=True)
+    pass_time(mesh, 10)
+    status = mesh.run(0, "status")
+    assert status["mesh"]["missing"] == [first]
+    assert [each["name"] for each in status["dashboards"]] == [second, first]
+
+
 @pytest.mark.parametrize("address", ["10.0.0.1", "192.0.2.1"])
 def test_no_link_leads_to_the_common_address_or_to_a_strange_host(address):
     assert list(watch(mesh_with_dashboards("10.0.0.1", address, "10.0.0.4"))) == [NAMES[2]]

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from ...core import Node
 from ..cluster.evidence import Evidence
+from ..cluster.mesh_nodes import MeshNodes
 from .subnets import node_name
 
 if TYPE_CHECKING:
@@ -15,9 +16,11 @@ if TYPE_CHECKING:
 FORWARDED: Final[dict[str, str]] = {}
 
 
-def other_dashboards(node: Node, evidence: Evidence, now: float) -> list[replies.Dashboard]:
-    """Return the dashboards that the partners, or a few mesh nodes, have reported."""
+def other_dashboards(node: Node, evidence: Evidence, mesh: MeshNodes, now: float) -> list[replies.Dashboard]:
+    """Return the dashboards that the partners, or a few mesh nodes, have reported. Missing nodes come last."""
     reported = evidence.mesh_dashboards | {peer: evidence.dashboard_of(peer) for peer in evidence.of_partners(now)}
     forwarded = [(name, url) for name, url in FORWARDED.items() if name != node.config.name]
     urls = forwarded or [(node_name(node, peer), url) for peer, url in reported.items()]
-    return [{"name": name, "url": url} for name, url in sorted(urls) if url]
+    missing = {node_name(node, peer.address) for peer in mesh.missing}
+    urls.sort(key=lambda named: (named[0] in missing, named[0]))
+    return [{"name": name, "url": url} for name, url in urls if url]
