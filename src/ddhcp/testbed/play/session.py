@@ -28,6 +28,13 @@ Type a command here, and watch the dashboard:
   list                      show each node's devices, and the link to its dashboard
   ctl church status         run ddhcpctl on a node
 Ctrl-C or `quit` ends the mesh, and leaves nothing behind."""
+_ARGUMENTS = {
+    "roam": "a device and a node, as in `roam annas-phone church`",
+    "stop": "one node, as in `stop bakery`",
+    "start": "one node, as in `start bakery`",
+    "ctl": "a node and a command, as in `ctl church status`",
+    **dict.fromkeys(("split", "heal", "list", "quit", "exit"), "no arguments"),
+}
 _SIMULATED = "This mesh is simulated: ddhcp's real core and dashboard run on a virtual network."
 _USUAL_PORTS = f"{FIRST_PORT}-{FIRST_PORT + REALMS[-1]}"
 _ROAM_TIMEOUT_S = 10.0
@@ -123,8 +130,12 @@ def _execute(words: list[str], village: Village, devices: Devices) -> None:
         case ["ctl", name, *arguments]:
             with contextlib.suppress(KeyboardInterrupt):  # ends only `top` or `events --follow`
                 village.ctl(_running_realm(village, name), arguments)
-        case _:
+        case ["help" | "?", *_]:
             print(_HELP)
+        case [command, *_] if command in _ARGUMENTS:
+            raise TestbedError(f"`{command}` takes {_ARGUMENTS[command]}")
+        case [command, *_]:
+            raise TestbedError(f"there is no command {command!r}\n{_HELP}")
 
 
 def _realm(name: str) -> int:
