@@ -11,10 +11,16 @@ RECIPE = Path(__file__).resolve().parents[2] / "packaging" / "examples" / "mesh-
 SHIPPED = (RECIPE / "etc/default/mesh-node").read_text()
 
 
-def read(directory: Path, text: str, expression: str = "") -> subprocess.CompletedProcess[str]:
-    (directory / "settings").write_bytes(text.encode())
+def read(directory: Path, text: str, expression: str = "", encoding: str = "utf-8") -> subprocess.CompletedProcess[str]:
+    (directory / "settings").write_bytes(text.encode(encoding))
+    return run(directory, f'accept_settings; load_accepted_settings; printf %s "{expression}"')
+
+
+def run(directory: Path, script: str) -> subprocess.CompletedProcess[str]:
     reader = (RECIPE / "usr/local/sbin/mesh-settings").read_text().replace("/etc/default/mesh-node", "settings")
-    command = ["sh", "-eufc", f'{reader}\nprintf %s "{expression}"', "mesh-node"]
+    for folder in ("/var/lib/", "/sys/class/net/"):
+        reader = reader.replace(folder, "./")
+    command = ["sh", "-eufc", f"{reader}\n{script}", "mesh-node"]
     return subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
 
 
@@ -27,6 +33,8 @@ def read(directory: Path, text: str, expression: str = "") -> subprocess.Complet
         ("MESH_PORTS = eth1 wlan1 # both", "$MESH_PORTS", "eth1 wlan1"),
         ("MESH_PORTS= # none yet", "$MESH_PORTS", ""),
         ("MESH_ID='Dorf = #1 für alle'", "$MESH_ID", "Dorf = #1 für alle"),
+        ("MESH_ID='my$mesh'", "$MESH_ID", "my$mesh"),
+        ('MESH_ID="Ann\'s mesh"', "$MESH_ID", "Ann's mesh"),
         ("", "$network", "10.0.128.0/17"),
         ("PREFIX=192.168.5\nPREFIX_LENGTH=22", "$network", "192.168.4.0/22"),
         ("NODE=2", "$UPLINK", "yes"),
@@ -55,6 +63,9 @@ def test_a_file_from_windows_is_understood(tmp_path):
         ("SHARED_NETWORKS=192.168.1.10,192.168.1.11", "separated by spaces"),
         ("SHARED_NETWORKS=192.168.1.10/24", "192.168.1.0/24 for its network"),
         ('MESH_PORTS="eth1', 'NAME="value"'),
+        ('MESH_ID="my$mesh"', "NAME='value' if the value has a $"),
+        ("MESH_FREQUENCY_MHZ=6", "such as 2412"),
+        ("IPV6_ROUTER_PORTS=lan", "not in CLIENT_PORTS"),
     ],
 )
 def test_a_wrong_setting_gets_one_line_with_its_cause(tmp_path, line, cause):
@@ -62,3 +73,26 @@ def test_a_wrong_setting_gets_one_line_with_its_cause(tmp_path, line, cause):
     (message,) = result.stderr.splitlines()
     assert cause in message
     assert result.returncode == 1
+
+
+def test_a_file_in_utf_16_gets_one_line_with_its_cause(tmp_path):
+    (message,) = read(tmp_path, f"{SHIPPED}NODE=7\n", encoding="utf-16").stderr.splitlines()
+    assert "save it as UTF-8" in message
+
+
+@pytest.mark.parametrize("name", ["uplink", "UPLNK", "SHARED_NETWORK"])
+def test_an_unknown_name_gets_a_warning_but_works_as_a_variable(tmp_path, name):
+    result = read(tmp_path, f"{SHIPPED}{name}=7\nNODE=${name}\n", "$NODE")
+    assert f"{name} in settings is not a setting" in result.stderr
+    assert result.stdout == "7"
+
+
+def test_a_wired_node_needs_no_settings_for_radios(tmp_path):
+    (tmp_path / "eth1").mkdir()
+    assert read(tmp_path, f"{SHIPPED}NODE=7\nMESH_ID=\nMESH_FREQUENCY_MHZ=\n", "$NODE").stdout == "7"
+
+
+def test_the_accepted_settings_outlast_a_typo(tmp_path):
+    read(tmp_path, f"{SHIPPED}NODE=7\n")
+    read(tmp_path, f"{SHIPPED}NODE=8\nUPLINK=Yes\n")
+    assert run(tmp_path, "load_accepted_settings; echo $NODE").stdout == "7\n"

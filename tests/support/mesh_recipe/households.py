@@ -10,14 +10,17 @@ from .steps import expect_alive, recovery
 from .village import COMMON_ADDRESS, HOME_ROUTER, OUTSIDE, Device, Namespace, Node, Village, eventually, step
 
 _FILE_SERVER = "192.168.1.10"
+_LIAR = "192.168.1.53"
 _MODEM = "192.168.100.1"  # behind the home router
 _PUBLIC_HOME_HOST = "192.0.2.1"
 _HOME_ROUTER_SERVICES = (
     "dnsmasq -k --conf-file=/dev/null --pid-file --port=0 --leasefile-ro --no-ping --enable-ra --ra-param=eth0,4 "
-    "--dhcp-range=192.168.0.100,192.168.0.200 --dhcp-range=2001:db8:5::,ra-stateless"
+    "--dhcp-range=192.168.0.100,192.168.0.200 --dhcp-range=2001:db8:5::,ra-only"
 )
+_DHCP = 67
+_DHCPV6 = 547
 _HEARD = """table netdev heard { chain port { type filter hook ingress device eth0 priority 0
-    ip saddr 192.168.0.1 udp sport 67 counter; }; }"""
+    ip saddr 192.168.0.1 udp sport 67 counter; udp sport 547 counter; }; }"""
 
 
 def add_resolvconf(node: Node) -> None:
@@ -37,10 +40,28 @@ def keep_homes_private(village: Village, uplink: Node, devices: list[Device]) ->
         assert not any(device.reaches(address) for device in devices), address
     uplink.change_setting(f"SHARED_NETWORKS={_FILE_SERVER}")
     assert all(device.reaches(_FILE_SERVER) and not device.reaches(HOME_ROUTER) for device in devices)
+    uplink.change_setting(f"SHARED_NETWORKS={_MODEM}/32")
+    routes = uplink.network.run("ip route show table 221").split()
+    assert _MODEM in routes
+    assert _FILE_SERVER not in routes
 
     for address, is_answered in ((uplink.line_address, True), (COMMON_ADDRESS, False)):
         answers = village.cables.run(f"busybox arping -c 1 -w 1 -I provider -s {HOME_ROUTER} {address} || true")
         assert ("reply from" in answers) == is_answered, answers
+
+
+def ask_only_the_uplink(village: Village, uplink: Node, node: Node, device: Device) -> None:
+    step("A home's resolver lies, which matters only at the active uplink")
+    liar = _host(village, "liar", "provider")
+    liar.run(f"ip address add {_LIAR}/24 dev eth0")
+    liar.spawn("dnsmasq -k --conf-file=/dev/null --pid-file --no-resolv --no-hosts --address=/#/10.0.0.1")
+    uplink.run(f"echo nameserver {_LIAR} >/etc/resolv.conf")
+    lookup = f"busybox nslookup -type=a w$$.example.org. {COMMON_ADDRESS} || true"
+    eventually(lambda: "10.0.0.1" in device.run(lookup), "the uplink's new resolver")
+    uplink.run(f"echo nameserver {HOME_ROUTER} >/etc/resolv.conf; mesh-node")
+    node.run(f"echo nameserver {_LIAR} >/etc/resolv.conf; mesh-node; systemctl restart dnsmasq")
+    assert all(device.resolves_a_name() for _ in range(10))
+    node.run(f"echo nameserver {HOME_ROUTER} >/etc/resolv.conf")
 
 
 def pull_the_installation_cable(village: Village, node: Node, device: Device) -> None:
@@ -63,13 +84,18 @@ def plug_in_a_home_router(village: Village, node: Node, other_node: Node) -> Non
     eventually(lambda: "master br-client" in node.network.run("ip link show lan1"), "the late port")
     services = router.spawn(_HOME_ROUTER_SERVICES)
     eventually(partial(_has_ipv6_router, beside), "an advertisement on the router's own switch")
+    _send_as_dhcpv6_server(router)
+    eventually(partial(_has_heard, beside, _DHCPV6), "the router's DHCPv6 on its own switch")
     near.run("udhcpc -f -q -n -B -t 20 -i eth0 -s /bin/true")
-    eventually(partial(_has_heard_foreign_offer, beside), "the router's offer on its own switch")
+    eventually(partial(_has_heard, beside, _DHCP), "the router's offer on its own switch")
     for host in (near, far):
         assert not _has_ipv6_router(host)
-        assert not _has_heard_foreign_offer(host)
+        assert not _has_heard(host, _DHCP)
+        assert not _has_heard(host, _DHCPV6)
     node.change_setting("IPV6_ROUTER_PORTS=lan1")
     eventually(partial(_has_ipv6_router, far), "the admitted router")
+    _send_as_dhcpv6_server(router)
+    eventually(partial(_has_heard, far, _DHCPV6), "the admitted router's DHCPv6")
     services.kill()
     village.cables.run("ip link delete socket")
 
@@ -85,8 +111,14 @@ def _has_ipv6_router(host: Namespace) -> bool:
     return bool(host.run("ip -6 route show default; ip -6 address show scope global"))
 
 
-def _has_heard_foreign_offer(host: Namespace) -> bool:
-    return "packets 0 " not in host.run("nft list table netdev heard")
+def _send_as_dhcpv6_server(router: Namespace) -> None:
+    with router.entered(), socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as server:
+        server.bind(("::", _DHCPV6))
+        server.sendto(b"\x07abc", ("ff02::1", 546, 0, socket.if_nametoindex("eth0")))
+
+
+def _has_heard(host: Namespace, server_port: int) -> bool:
+    return f"sport {server_port} counter packets 0 " not in host.run("nft list table netdev heard")
 
 
 def narrow_the_line(village: Village, uplink: Node, device: Device) -> None:

@@ -46,7 +46,8 @@ exec env -i container=other SYSTEMD_GENERATOR_PATH=/none SYSTEMD_UNIT_PATH=/etc/
 """
 _FREQUENT_PROGRAMS = """
     awk batctl bridge busybox cat chmod dnsmasq env flock grep hostapd id install ip iw journalctl keepalived kill
-    md5sum mount mv nft nsenter od ping sed sh sleep systemctl touch tr udhcpc umount unshare wpa_cli wpa_supplicant
+    md5sum mount mv nft nsenter od ping sed sh sleep sync systemctl touch tr udhcpc umount unshare wpa_cli
+    wpa_supplicant
 """
 _STATION = 'p2p_disabled=1\nfreq_list=2437\nnetwork={\nssid="mesh"\nkey_mgmt=NONE\n}\n'
 

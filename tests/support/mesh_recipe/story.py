@@ -15,6 +15,8 @@ from .on_bridge import BridgedNode
 from .steps import expect_alive, expect_answers_to_probes, expect_online, offer_uplink, recovery, set_up_ddhcp, wire
 from .village import OUTSIDE, PATIENCE_S, Device, Node, Village, eventually, step
 
+_TYPO = "echo UPLINK=Yes >>/etc/default/mesh-node"
+
 
 def play(village: Village) -> None:
     uplink, middle, far = nodes = [BridgedNode(village, number, has_line=True) for number in (2, 3, 4)]
@@ -38,6 +40,7 @@ def play(village: Village) -> None:
     expect_answers_to_probes(devices[0], far)
     uplink.operate("ddhcpctl check")  # it fails on any finding
     households.keep_homes_private(village, uplink, devices)
+    households.ask_only_the_uplink(village, uplink, far, devices[2])
     households.pull_the_installation_cable(village, far, devices[2])
     households.plug_in_a_home_router(village, middle, uplink)
     households.narrow_the_line(village, uplink, devices[1])
@@ -58,6 +61,9 @@ def play(village: Village) -> None:
     expect_alive(connection)
 
     offer_uplink(middle)
+    step("A typo stays in the standby's settings, through a restart of its firewall, a takeover and a boot")
+    assert "yes or no" in middle.run(f"{_TYPO}; ! mesh-node")
+    assert "table ip mesh_node" in middle.run("systemctl restart nftables; nft list tables")
     with recovery("The uplink dies, and a neighbour's line takes over", devices[1:]):
         uplink.cut_power()
 
@@ -65,10 +71,13 @@ def play(village: Village) -> None:
     clone = BridgedNode(village, 8)
     copy_card(far, clone)
     clone.machine.run("sh", "-ec", block("NODE=8").replace("/mnt/", "/"))
+    clone.machine.run("sh", "-ec", _TYPO)
     middle.cut_power()
     phone.roam(far)
     for node in (clone, far, middle, uplink):
         node.switch_on()
+    assert far.address not in clone.network.run("ip address")
+    clone.run("sed -i /=Yes/d /etc/default/mesh-node; systemctl restart mesh-node ddhcp@lan")
     assert _own_mac(far) == mac
     assert _own_mac(clone)[:-1] != mac[:-1], "a copy must differ in more than its number, which may be left unedited"
     devices += [Device(village, 10 + node.number, at=node) for node in (clone, far, middle, uplink)]
@@ -88,7 +97,7 @@ def _own_mac(node: Node) -> list[str]:
 
 
 def copy_card(original: Node, clone: Node) -> None:
-    for path in ("/etc", "/usr/local/sbin", "/var/lib/ddhcp"):
+    for path in ("/etc", "/usr/local/sbin", "/var/lib/ddhcp", "/var/lib/mesh-node"):
         run("cp", "-aT", str(original.machine.changes / path[1:]), str(clone.machine.path(path)))
 
 
