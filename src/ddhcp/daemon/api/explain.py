@@ -61,7 +61,7 @@ _REASONS = {
     "no-free-address": "this server had no free address; the client gets an offer as soon as there is one",
     "reservation-unavailable": "its reserved address is held by another client or withheld, and no range serves it",
     "who-uses-it": "another host may be using this client's address",
-    "other-node": "the address is in another server's block",
+    "other-node": "another server decides about the address",
     "other-server-chosen": "the client chose the offer of another server, so this server need not answer",
     "for-other-server": "it is meant for another server; if that one does not answer, the client later asks all",
     "stopping": "this server is stopping",
