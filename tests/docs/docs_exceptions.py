@@ -41,6 +41,7 @@ NOT_RUN = {
     "sed -i 's/^NODE=.*/NODE=8/' /mnt/etc/default/mesh-node": RECIPE,
     "echo barn >/mnt/etc/hostname": RECIPE,
     "truncate -s 0 /mnt/etc/machine-id": RECIPE,
+    "rm -f /mnt/var/lib/dbus/machine-id": RECIPE,
     "rm -rf /mnt/var/lib/ddhcp/lan /mnt/var/lib/mesh-node": RECIPE,
     "make test": RECURSIVE,
     "make test-all": RECURSIVE,
