@@ -63,7 +63,9 @@ def play(village: Village) -> None:
     offer_uplink(middle)
     step("A typo stays in the standby's settings, through a restart of its firewall, a takeover and a boot")
     assert "yes or no" in middle.run(f"{_TYPO}; ! mesh-node")
+    _expect_no_stray_frames(village)
     assert "table ip mesh_node" in middle.run("systemctl restart nftables; nft list tables")
+    village.cables.run("nft reset counters")  # Debian's firewall has removed the filters for a moment
     with recovery("The uplink dies, and a neighbour's line takes over", devices[1:]):
         uplink.cut_power()
 
@@ -84,12 +86,17 @@ def play(village: Village) -> None:
     for device in devices:
         device.renew()
     expect_online(devices)
-    assert village.stray_frames() == {"server_messages": 0, "foreign_requests": 0, "flooded": 0}
+    _expect_no_stray_frames(village)
     eventually(lambda: "4 of 4 nodes" in clone.operate("ddhcpctl status"), "the clone's joining")
     for text in printed.values():
         assert "warning" not in text.lower(), text
     assert "MESH_PORTS is empty" in clone.change_setting("MESH_PORTS=")
     step("The end")
+
+
+def _expect_no_stray_frames(village: Village) -> None:
+    seen = village.stray_frames()
+    assert seen == {"server_messages": 0, "foreign_requests": 0, "flooded": 0}, seen
 
 
 def _own_mac(node: Node) -> list[str]:
