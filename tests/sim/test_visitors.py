@@ -1,4 +1,4 @@
-"""A mesh node's memory follows the devices that are present."""
+"""A mesh node's memory follows the devices that are present, and a bounded number of absent ones."""
 
 from __future__ import annotations
 
@@ -28,5 +28,5 @@ def bytes_after_visits(mesh: Mesh, rounds: int) -> int:
 def test_all_nodes_together_keep_less_of_a_departed_visitor_than_one_keeps_of_a_lease() -> None:
     mesh = Mesh(Run("ours", 3, clients=10), pool_prefix_len=17, lease_s=LEASE_S, block_timeout_s=LEASE_S)
     mesh.start()
-    before = bytes_after_visits(mesh, 3)
+    before = bytes_after_visits(mesh, 25)  # until each node has filled its kept addresses, and reused them
     assert bytes_after_visits(mesh, 10) - before < 10 * len(mesh.clients) * RUNNING_LEASE_BYTES
