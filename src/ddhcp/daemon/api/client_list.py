@@ -21,7 +21,7 @@ from ...core.ipv6.prefix import Prefix
 from ...core.records import StoredLease
 from ...core.views import Sighting
 from ...dhcp import keys
-from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...settings.addresses import read_mac
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.lease_details import lease_of
@@ -248,8 +248,7 @@ class ClientList:
         if isinstance(client, StoredLease):
             name = self._leases.names().of(client)
             is_replica = inspect.lease(client.address) is None
-            block = inspect.block_at(client.address, now) if is_replica else None
-            owner = NO_PEER if block is None else block.owner_address
+            owner = self._block_owner(client.address, now) if is_replica else NO_PEER
         else:
             name = client.client.name
             owner = self._owner(client, now)
@@ -262,9 +261,12 @@ class ClientList:
         was_forwarded = bool(client.client.at) and self._node.inspect.is_mesh_node
         if not missing and not was_forwarded:
             return client.source
-        block = self._node.inspect.block_at(client.client.address, now)
-        owner = NO_PEER if block is None else block.owner_address
+        owner = self._block_owner(client.client.address, now)
         return owner if owner in missing or (was_forwarded and any(owner)) else client.source
+
+    def _block_owner(self, address: Address, now: float) -> NodeIdentity:
+        block = self._node.inspect.block_at(address, now)
+        return NO_PEER if block is None else block.owner_address
 
     def _lease(self, client: AnyClient) -> StoredLease:
         """Return a client's lease, converting a peer's report.
