@@ -270,7 +270,7 @@ class PeerLinks:
         interface, fault = self._find_interface()
         self._is_tunnel_up = interface is not None and interface.is_up and not interface.mac
         if interface is not None:
-            self._detect_mesh(interface, now)
+            self._detect_batman(interface, now)
         if interface is not None and not fault:
             fault = self._open_link(interface, now)
         if interface is not None and interface.is_duplicate and fault:
@@ -302,7 +302,7 @@ class PeerLinks:
         has_had_partner = self.stored is not None and self.stored.has_partner
         return not has_had_partner and not self.is_up and now < self._named.awaited_until()
 
-    def _detect_mesh(self, interface: Interface, now: float) -> None:
+    def _detect_batman(self, interface: Interface, now: float) -> None:
         if self._registry is None and not self.is_on_batman and is_on_batman(interface.index):
             self.is_on_batman = True
             self._on_batman(now)
