@@ -16,6 +16,8 @@ from bench.statistics import quantile_ms
 from ddhcp import __version__
 from ddhcp.sim.evaluation.commit import measured_commit
 
+# Read at the start: a benchmark that writes its page edits the checkout.
+VERSION = f"{__version__} (commit {measured_commit()})"
 _SYNC_SAMPLES = 200
 _KERNEL_THREAD = 0x00200000  # PF_KTHREAD, among the flags in /proc/PID/stat
 
@@ -32,7 +34,7 @@ def machine(directory: Path) -> dict[str, object]:
     with open("/proc/meminfo") as information:
         memory_kb = int(information.readline().split()[1])
     return {
-        "version": f"{__version__} (commit {measured_commit()})",
+        "version": VERSION,
         "is_compiled": is_compiled(),
         "kea": kea.version(),
         "processor": processor(),

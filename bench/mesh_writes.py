@@ -6,9 +6,9 @@ import argparse
 import tempfile
 from pathlib import Path
 
+from bench.machine import VERSION
 from bench.mesh_features import WRITTEN, measure
 from bench.sections import paragraph, publish
-from ddhcp import __version__
 from ddhcp.core.config import DEFAULT_RENEWAL_SLACK_S
 from ddhcp.testbed import kernel
 
@@ -28,7 +28,7 @@ def main() -> None:
     if not figures[WRITTEN]:
         parser.error("no write was counted; set TMPDIR to a directory on a disk, or raise --seconds")
     text = (
-        f"A node of ddhcp {__version__} writes {figures[WRITTEN]:,.1f} MB a day. That is the mean of "
+        f"A node of ddhcp {VERSION} writes {figures[WRITTEN]:,.1f} MB a day. That is the mean of "
         f"{options.nodes} nodes with {figures['leases']:.0f} leases in all, scaled from {options.seconds:,} s."
     )
     publish("mesh writes", paragraph(text), writes=options.write)
