@@ -8,10 +8,12 @@ import http.client
 import json
 import logging
 import os
+import queue
 import random
 import select
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Callable, Iterator
 from email.utils import parsedate_to_datetime
@@ -24,6 +26,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
+from ddhcp.daemon.http import service, uvicorn_runner
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.connection import HEADER_TIMEOUT_S, Connection
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
@@ -388,6 +391,28 @@ def test_the_unix_socket_is_private_and_removed_on_close(serve: Serve, tmp_path:
 def test_a_listen_address_in_use_prevents_startup(serve: Serve, server: HttpServer) -> None:
     with pytest.raises(StartError, match="choose another"):
         serve(f"127.0.0.1:{server.address[1]}")
+
+
+def test_a_server_that_is_closed_while_it_loads_ends_quietly(serve, monkeypatch) -> None:
+    loading = queue.Queue()
+    closed = threading.Event()
+    make_app = uvicorn_runner.make_app
+
+    def make_app_late(*arguments):
+        loading.put(threading.current_thread())
+        closed.wait(TIMEOUT_S)
+        return make_app(*arguments)
+
+    errors = []
+    monkeypatch.setattr(uvicorn_runner, "make_app", make_app_late)
+    monkeypatch.setattr(service, "STOP_TIMEOUT_S", 0)
+    monkeypatch.setattr(HttpServer, "_report", errors.append)
+    server = serve()
+    thread = loading.get(timeout=TIMEOUT_S)
+    server.close()
+    closed.set()
+    thread.join(TIMEOUT_S)
+    assert (thread.is_alive(), errors) == (False, [])
 
 
 def test_the_header_limit_applies_to_a_single_read(server: HttpServer) -> None:

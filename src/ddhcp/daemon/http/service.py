@@ -54,6 +54,7 @@ class HttpServer:
         self._acceptor = Acceptor(listen, access.tls)
         access.report_errors(self._report_ignored_file)
         self._server: Any = None
+        self._is_closed = False
         self._reported: set[str] = set()
         self._thread = threading.Thread(target=self._run, name="ddhcp-http", daemon=True)
 
@@ -100,6 +101,7 @@ class HttpServer:
 
     def close(self) -> None:
         """Close all HTTP connections and stop the thread."""
+        self._is_closed = True
         server = self._server
         if server is not None:
             server.stop()
@@ -116,7 +118,8 @@ class HttpServer:
                 self._acceptor, self._request_queue, self._log.recent, self._histograms, names=self._names,
                 access=self._access, check_host=is_tcp, report=self._report,
             )  # fmt: skip
-            asyncio.run(self._server.serve())
+            if not self._is_closed:  # a close during the imports found no server to stop
+                asyncio.run(self._server.serve())
         except Exception as error:
             self._report(error)
 
