@@ -101,7 +101,7 @@ def _outcome(result: Any) -> str:
 def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     add = parser.add_argument
-    add("--minutes", type=float, default=17, metavar="N", help="begin no round that would end later (%(default)s)")
+    add("--minutes", type=float, default=22, metavar="N", help="begin no round that would end later (%(default)s)")
     add("--runs", type=int, default=5, metavar="N", help="the most rounds of each comparison (%(default)s)")
     add("--only", action="append", choices=NAMES, metavar="ROW",
         help="measure this row (%(choices)s) anew and keep the others' results; repeatable")  # fmt: skip
