@@ -32,7 +32,6 @@ from bench.statistics import Spread, ratios, spread
 PAGES = (ROOT / "docs/explanation/performance.md", FURTHER_RESULTS, ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 UNDECIDED = "rounds disagree"
-SLOWER = "slower"
 NOT_MEASURED = "not measured"
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
 _FULL = [each for each in _DHCP if not each.is_brief]
@@ -96,7 +95,7 @@ def verdict(found: Spread | None) -> str:
     """Say whether ddhcp is faster or slower than its rival, and whether the rounds disagree about that."""
     if found is None:
         return NOT_MEASURED
-    word = "faster" if found.median > 1 else SLOWER
+    word = "faster" if found.median > 1 else "slower"
     return word + _doubt(found)
 
 
@@ -298,11 +297,14 @@ def _details(results: Results) -> str:
 
 
 def _new_client_ratios(results: Results, *, is_faster: bool) -> str:
-    """List the set-ups in which ddhcp serves more new clients than Kea in all rounds, or fewer."""
+    """List the set-ups in which ddhcp serves more new clients than Kea in all rounds, or fewer by the median."""
     titles = {PAIR.name: "as a pair", SINGLE.name: "as one server", IPV6.name: "as one DHCPv6 server"}
     found = {title: _ratio(results, SCENARIOS[name], "acquire") for name, title in titles.items()}
-    wanted = "faster" if is_faster else SLOWER
-    cases = [f"{title} ({_times(x.median)} times)" for title, x in found.items() if x and verdict(x) == wanted]
+    cases = [
+        f"{title} ({_times(x.median)} times{_doubt(x)})"
+        for title, x in found.items()
+        if x and (x.low > 1 if is_faster else x.median < 1)
+    ]
     return " and ".join(cases) or "nowhere"
 
 

@@ -139,11 +139,11 @@ def test_the_headlines_claim_no_lead_if_rounds_disagree(write) -> None:
     assert "as one server (" not in write(found)[1]
 
 
-def test_a_tie_with_a_lower_median_is_no_lead_of_kea(write) -> None:
+def test_the_headlines_admit_a_lower_median_although_rounds_disagree(write) -> None:
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "It trails nowhere" in write(found)[1]
+    assert "It trails as a pair (0.90 times; rounds disagree)" in write(found)[1]
 
 
 def test_written_and_unwritten_renewals_stand_apart() -> None:
