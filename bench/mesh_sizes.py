@@ -86,7 +86,7 @@ def section(ours: Mapping[int, Figures], classic: Mapping[int, Figures]) -> str:
     rows += [[title, *(_number(each[name]) for each in ours.values())] for name, title in _OF_DDHCP.items()]
     build = "pure Python" if node.__file__.endswith(".py") else "compiled"
     machine = f"{processor()}, Python {platform.python_version()}"
-    note = f"The figures are for the {build} build of ddhcp {VERSION} ({machine})."
+    note = f"The figures are for the {build} build of ddhcp {VERSION}. Machine: {machine}."
     return f"{table(['nodes', *map(_number, ours)], rows)}\n\n{paragraph(note)}"
 
 
