@@ -140,3 +140,11 @@ def test_ip_forwarding_is_detected(uplink):
         with open("/proc/sys/net/ipv4/conf/around0/forwarding", "w") as file:
             file.write(value)
         assert detect_network_defaults(get_interface("around0")).forwards is (value == "1")
+
+
+@pytest.mark.parametrize(("default_by", "has_uplink"), [(None, False), ("around0", False), ("around0b", True)])
+def test_only_a_default_route_by_another_interface_is_an_uplink(uplink, default_by, has_uplink):
+    route, _ = uplink
+    if default_by:
+        route.route("add", dst="0.0.0.0/0", oif=socket.if_nametoindex(default_by))
+    assert detect_network_defaults(get_interface("around0")).has_uplink is has_uplink
