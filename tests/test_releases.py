@@ -21,7 +21,8 @@ def test_the_packages_have_the_version_of_the_source() -> None:
 def test_the_previous_version_is_in_the_table_and_every_release_has_its_promises() -> None:
     versions = re.findall(r"^## (\d\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     assert versions[:2] == [__version__, releases.LATEST]
-    assert set((ROOT / "tests/promises").iterdir()) == set(map(releases.promises, releases.VERSIONS))
+    directories = {each for each in (ROOT / "tests/promises").iterdir() if each.is_dir()}
+    assert directories == set(map(releases.promises, releases.VERSIONS))
 
 
 def test_the_upgrade_guide_has_the_commit_of_each_earlier_release() -> None:

@@ -4,12 +4,28 @@ from __future__ import annotations
 
 import random
 from ipaddress import IPv4Network
+from pathlib import Path
 
 import pytest
 
 from ddhcp.core import Node
 from ddhcp.daemon.cli import parse
 from ddhcp.daemon.core_config import node_config, on_batman
+from ddhcp.settings import dhcp
+
+NETWORK = IPv4Network("10.0.0.0/24")
+RANGE = "10.0.0.50-10.0.0.99"
+PROMISED = Path(__file__).parents[1] / "promises" / "mesh-or-lan.txt"
+FILES = {
+    "none": None,
+    "other": 'options.dns-servers = "10.0.0.1"',
+    "t": "claiming.tentative-timeout = 12",
+    "b": "block-bits = 2",
+    "t+b": "claiming.tentative-timeout = 12\nblock-bits = 2",
+    "auto": "auto-interfaces = true",
+    "false": "mesh = false",
+    "true": "mesh = true",
+}
 
 
 @pytest.mark.parametrize(
@@ -20,7 +36,7 @@ def test_only_a_tentative_timeout_that_was_given_counts(flags, text, seconds, tm
     path = tmp_path / "ddhcp.toml"
     path.write_text(text)
     settings = parse(["-F", str(path), *flags]).settings()
-    assert node_config(settings, IPv4Network("10.0.0.0/24")).lone_start_s == seconds
+    assert node_config(settings, NETWORK).lone_start_s == seconds
 
 
 def settings_of(flags, text, directory):
@@ -28,27 +44,29 @@ def settings_of(flags, text, directory):
     return parse([*flags.split(), *(() if text is None else ("-F", str(directory / "ddhcp.toml")))]).settings()
 
 
-@pytest.mark.parametrize(
-    ("flags", "text", "is_mesh"),
-    [
-        pytest.param("", None, True, id="bare flags"),
-        pytest.param("-c br-client -i br-client -b 2 -B 300 -t 15", None, True, id="Gluon"),
-        pytest.param("-c eth0 -i eth0", None, False, id="one interface"),
-        pytest.param("-c eth0 -i eth0", "mesh = true", True, id="declared"),
-        pytest.param("-c anygw -i br-client -b 2 -t 15", "", True, id="mesh file of 0.9"),
-        pytest.param("-c eth0 -i eth1 -b 2 -t 15", "mesh = false", False, id="denied"),
-        pytest.param("-c eth0 -i eth1 -b 2 -t 15", "auto-interfaces = true", False, id="tuned after init"),
-        pytest.param("-c eth0 -i eth0 -t 3", "", False, id="single server with -t"),
-    ],
-)
-def test_the_layout_reaches_the_core(flags, text, is_mesh, tmp_path):
-    config = node_config(settings_of(flags, text, tmp_path), IPv4Network("10.0.0.0/24"))
-    assert Node(config, random.Random(1)).inspect.is_mesh_node == is_mesh
-    assert config.is_mesh_node == (text == "mesh = true")  # only the operator's word rules out a partner
+def promised_rows():
+    (_, files), *rows = (line.split("|") for line in PROMISED.read_text().splitlines() if not line.startswith("#"))
+    for flags, answers in rows:
+        by_file = dict(zip(files.split(), answers.split(), strict=True))
+        yield pytest.param(flags.replace("RANGE", RANGE), by_file, id=flags.strip())
 
 
-@pytest.mark.parametrize(("text", "is_mesh"), [("", True), ("mesh = false", False)])
-def test_batman_adv_means_a_mesh_unless_the_file_denies_that(text, is_mesh, tmp_path):
-    settings = settings_of("-c br0 -i br0", text, tmp_path)
-    config = on_batman(node_config(settings, IPv4Network("10.0.0.0/24")), settings)
-    assert Node(config, random.Random(1)).inspect.is_mesh_node == is_mesh
+def acts_as_mesh_node(config):
+    return Node(config, random.Random(1)).inspect.is_mesh_node
+
+
+@pytest.mark.parametrize(("flags", "answers"), list(promised_rows()))
+def test_flags_and_files_keep_their_meaning(flags, answers, tmp_path):
+    for file, answer in answers.items():
+        settings = settings_of(flags, FILES[file], tmp_path)
+        config = node_config(settings, NETWORK)
+        assert acts_as_mesh_node(config) == answer.startswith("mesh"), file
+        assert acts_as_mesh_node(on_batman(config, settings)) == (file != "false"), file
+        assert config.is_mesh_node == (file == "true")  # only the operator's word rules out a partner
+
+
+def test_a_shared_range_does_not_make_a_mesh_node_a_single_server(tmp_path):
+    settings = settings_of("-c a -i b", None, tmp_path)
+    ranges = settings_of(f"--range {RANGE}", None, tmp_path)[dhcp.RANGES]
+    settings.put(dhcp.RANGES, ranges, "shared configuration")
+    assert acts_as_mesh_node(node_config(settings, NETWORK))

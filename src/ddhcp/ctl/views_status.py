@@ -84,6 +84,9 @@ def _server_rows(reply: replies.Status) -> Rows:
         yield "server", name_and_address
     state = "stopping" if reply["stopping"] else _startup_state(reply) or "serving"
     yield "state", f"{state}, up {duration(reply['uptime_s'])}, ddhcp {_software(reply)}"
+    is_alone = not (reply["peers"]["known"] or reply.get("mesh") or reply.get("registry"))
+    if is_alone and reply.get("mesh_node"):
+        yield "role", "mesh node without peers. If it is to stay a single server, set mesh = false in its file"
     for peer in _replica_peers(reply):
         if peer["partner"] or peer["state"] != "up":
             yield from _partner_rows(peer, is_muted=peer["partner"] and reply["store_error"] is not None)

@@ -24,7 +24,7 @@ from ..dhcp.constants import OPT_DNS, OPT_ROUTER
 from ..primitives.identifiers import Address
 from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
 from ..settings.families import networks4
-from ..settings.joining import is_joining, is_mesh_node
+from ..settings.joining import expects_mesh, is_joining
 from ..settings.options import names_this_server
 from ..settings.policy import make_policy, policy_problems, pool_problems
 from ..settings.router_checks import router_problems
@@ -262,7 +262,7 @@ def node_config(
             policy=policy,
             server_duid=settings[schema.SERVER_DUID] or b"",
             is_mesh_node=settings[schema.MESH],
-            expects_mesh=is_mesh_node(settings),
+            expects_mesh=expects_mesh(settings),
             lead_time_s=settings[failover.LEAD_TIME],
             peer_down_after_s=failover.peer_down_after_s(settings),
             replicas=settings[schema.REPLICAS],
@@ -277,7 +277,7 @@ def on_batman(config: NodeConfig, local: Settings) -> NodeConfig:
 
     A batman-adv interface has a carrier long before it has routes, so early silence does not mean that no peer runs.
     """
-    return replace(config, lone_start_s=config.block_timeout_s, expects_mesh=is_mesh_node(local, is_on_batman=True))
+    return replace(config, lone_start_s=config.block_timeout_s, expects_mesh=expects_mesh(local, is_on_batman=True))
 
 
 @dataclass(frozen=True, slots=True)

@@ -142,6 +142,10 @@ class Settings:
         """Return whether ``setting`` was set explicitly."""
         return setting.key in self.given
 
+    def is_flag(self, setting: Setting[T]) -> bool:
+        """Return whether ``setting`` was set on the command line."""
+        return self.source(setting).startswith("-")
+
     def source(self, setting: Setting[T]) -> str:
         """Return the source of a setting's value: "default", a flag, or file and line."""
         return self.sources.get(setting.key, "default")

@@ -15,7 +15,7 @@ from ..daemon.links.interfaces import get_interface
 from ..daemon.links.stacking import is_on_batman
 from ..daemon.shared_config import document
 from ..settings import load, schema
-from ..settings.joining import is_mesh_node
+from ..settings.joining import expects_mesh
 from ..settings.value_types import toml
 from . import first_policy, summary
 from .host import Link, own_addresses, read_link
@@ -69,7 +69,7 @@ class Completion:
                         "interface with -i. This server keeps trying. Once it is connected, run this command again."
                     )
                     return status
-                if not is_mesh_node(load(instance.config)):  # each node of a mesh routes for its own clients
+                if not expects_mesh(load(instance.config)):  # each node of a mesh routes for its own clients
                     self._state.partners.follow_gateways()
             for link in links:
                 self._add_own_network(link)

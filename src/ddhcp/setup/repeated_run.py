@@ -12,7 +12,7 @@ from ..console.errors import StartError
 from ..control_protocol import commands
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import load, names, schema
-from ..settings.joining import is_mesh_node
+from ..settings.joining import expects_mesh
 from . import first_policy, summary, switches
 from .client_links import choose_links
 from .first_run import write_token
@@ -152,7 +152,7 @@ class RepeatedRun:
         given = dict(vars(self._options))
         if switches.dashboard_address(self._options) in (None, load(self._instance.config)[schema.HTTP_LISTEN]):
             del given["http"]  # it names no address, or the one in force
-        if self._options.mesh and not is_mesh_node(load(self._instance.config)):
+        if self._options.mesh and not expects_mesh(load(self._instance.config)):
             self._dialogue.warn(
                 f"only a first run applies --mesh. To discard this server's leases and settings, run: {self._reset()}"
             )

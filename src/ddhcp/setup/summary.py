@@ -25,7 +25,7 @@ from ..daemon.links.interfaces import get_interface
 from ..daemon.process.start_notes import dashboard_url
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import Settings, names, schema
-from ..settings.joining import is_mesh_node, join_flags
+from ..settings.joining import expects_mesh, join_flags
 from ..settings.listen_address import ANY, ListenAddress, parse_listen
 from .host import Link
 from .instance import Instance
@@ -70,7 +70,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
     subnets = instance.daemon.ask(commands.SUBNETS)["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask(commands.PEERS)["peers"]
     own_subnet = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), None)
-    is_mesh = is_mesh_node(settings, is_on_lan=status.get("mesh_node") is False)
+    is_mesh = expects_mesh(settings, is_on_lan=status.get("mesh_node") is False)
     return {
         "serving": status["health"] != FAILING,
         "problems": [finding["text"] for finding in status["problems"] if finding["level"] == FAILING],
@@ -147,16 +147,23 @@ def _paragraph(words: str) -> list[str]:
 
 
 def _check_lines(check: replies.Check, attention: list[replies.Attention]) -> list[str]:
-    """Format the result of ``ddhcpctl check``: the subnets with working failover, and the findings.
+    """Format the result of ``ddhcpctl check``: the subnets with working failover, and the findings."""
+    proven = [each["network"] for each in check["subnets"] if each["redundancy"]["state"] == REDUNDANT]
+    findings = _finding_texts(check, attention)
+    verdict = counted(len(findings), "finding") if findings else "no findings"
+    lines = [f"Redundant  {listed(proven)}"] if proven else []
+    lines.append(f"Check      {verdict}; to repeat it: ddhcpctl check")
+    for each in findings:
+        lines += _paragraph(each)
+    return lines
+
+
+def _finding_texts(check: replies.Check, attention: list[replies.Attention]) -> list[str]:
+    """Return the findings to print.
 
     As in the status, a cause stands for its consequences. Other servers' findings are only named.
     """
-    proven = [each["network"] for each in check["subnets"] if each["redundancy"]["state"] == REDUNDANT]
-    verdict = counted(len(check["findings"]), "finding") if check["findings"] else "no findings"
-    lines = [f"Redundant  {listed(proven)}"] if proven else []
-    lines.append(f"Check      {verdict}; to repeat it: ddhcpctl check")
-    for entry in attention:
-        lines += _paragraph(f"{entry['level']}: {' '.join(entry['text'].splitlines())}")
+    texts = [f"{entry['level']}: {' '.join(entry['text'].splitlines())}" for entry in attention]
     said = {each["title"] for entry in attention for each in (entry, *entry["consequences"])}
     said_in_full = "\n".join(entry["text"] for entry in attention)
     elsewhere: dict[str, list[str]] = {}
@@ -167,10 +174,10 @@ def _check_lines(check: replies.Check, attention: list[replies.Attention]) -> li
         if server := each.get("server"):
             elsewhere.setdefault(title, []).append(server)
         else:
-            lines += _paragraph(f"{each['level']}: {each['text']}")
+            texts.append(f"{each['level']}: {each['text']}")
     for title, servers in elsewhere.items():
-        lines += _paragraph(f"Reported by {listed(sorted(set(servers)))}: {title}.")
-    return lines
+        texts.append(f"Reported by {listed(sorted(set(servers)))}: {title}.")
+    return texts
 
 
 def _missing_lines(servers: list[str]) -> list[str]:

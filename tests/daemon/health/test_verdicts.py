@@ -658,3 +658,11 @@ def test_an_island_of_one_doubts_roamed_devices_as_soon_as_it_misses_its_replica
     assert (status["devices"]["known"], status["devices"]["new"]) == ("some", "all")
     assert not status["failover"]["redundant"]
     assert Host(mesh, 0).status()["devices"]["known"] == "all"
+
+
+@pytest.mark.parametrize(("nodes", "expects_mesh", "is_said"), [(1, True, True), (1, False, False), (2, True, False)])
+def test_the_status_says_when_a_lone_server_acts_as_a_mesh_node(nodes, expects_mesh, is_said):
+    swarm = VirtualSwarm(nodes, replace(CONFIG, expects_mesh=expects_mesh))
+    host = Host(swarm, 0)
+    swarm.run_for(10)
+    assert ("role mesh node without peers" in on_a_terminal(host.ask("status"))) == is_said
