@@ -40,6 +40,7 @@ def test_common_layouts_are_read(text: str, encoding: str) -> None:
         (f"02:00:5e,10.0.0.1\n{MAC},10.0.0.2", "row 1: .*MAC"),
         (f"{MAC},10.0.0.1\n02:00:5e:10:00:02,10.0.0.1", "row 2: .* also in row 1"),
         (f'mac,ip,notes\n{MAC},10.0.0.1,"open\n02:00:5e:10:00:02,10.0.0.2,', "row 2: .*quote"),
+        (f"{MAC},nas\n02:00:5e:10:00:02,10.0.0.2,printer", "row 1: 'nas' is not an IPv4 address"),
         ("PK\3\4", "save it as CSV"),
         ("", "no column"),
     ],
@@ -54,13 +55,38 @@ def test_bad_rows_are_named(text: str, message: str) -> None:
     [
         (f"Nazwa;MAC;IP;Empty\nprinter;{MAC};{ADDRESS};", ["Nazwa"]),
         (f"mac,ip,ip,name,Device\n{MAC},{ADDRESS},10.0.0.1,a,b,c", ["ip", "Device", "column 6"]),
-        (f"{MAC},{ADDRESS}\n02:00:5e:10:00:02,10.0.0.2,printer", ["column 3"]),
+        (f"{MAC},{ADDRESS}\n02:00:5e:10:00:02,10.0.0.2,printer,attic", ["column 4"]),
         (f"mac,ip,Subnet\n{MAC},{ADDRESS},255.255.255.0", ["Subnet"]),
         (f"mac,ip,name\n{MAC},{ADDRESS},printer", []),
     ],
 )
 def test_columns_that_are_left_out_are_named(text: str, ignored: list[str]) -> None:
     assert read_reservations(text.encode(), "f.csv").ignored_columns == ignored
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "names", "ignored"),
+    [
+        ("10.0.0.1,nas", "10.0.0.2,24h", ["nas", ""], ["'24h' in row 2"]),
+        ("10.0.0.1,infinite", "10.0.0.2,nas", ["", "nas"], ["'infinite' in row 1"]),
+        ("10.0.0.1,nas", "10.0.0.2,3600", ["nas", ""], ["'3600' in row 2"]),
+        ("10.0.0.1,nas", "10.0.0.2,set:red", ["nas", ""], ["'set:red' in row 2"]),
+        ("10.0.0.1,12h", "10.0.0.2,45m", ["", ""], ["column 3"]),
+        ("10.0.0.1,12h,nas", "10.0.0.2,1d,3d-printer", ["nas", "3d-printer"], ["column 3"]),
+        ("10.0.0.1", "10.0.0.2,nas", ["", "nas"], []),
+        (",tv", "10.0.0.2,nas", ["tv", "nas"], []),
+    ],
+)
+def test_without_headings_every_row_counts(first: str, second: str, names: list[str], ignored: list[str]) -> None:
+    sheet = read_reservations(f"{MAC},{first}\n02:00:5e:10:00:02,{second}".encode(), "f.csv")
+    assert [host["name"] for host in sheet.hosts] == names
+    assert sheet.hosts[1]["address"] == "10.0.0.2"
+    assert sheet.ignored_columns == ignored
+
+
+def test_a_heading_makes_any_word_a_name() -> None:
+    (host,) = read_reservations(f"mac,name\n{MAC},3d".encode(), "f.csv").hosts
+    assert host["name"] == "3d"
 
 
 @pytest.mark.parametrize("name", ["Living room TV", "Ann's iPad", "Bürodrucker", "'90s radio", "=1 + 1", "a; -b"])

@@ -63,6 +63,8 @@ _LEASE_HEADINGS = ("address", "mac", "name", "state", "node", "vendor", "expires
 _ENDED = ("released", "expired", "kept")
 _UNUSED = ("declined", "offered")
 _HOST_NAME = re.compile(r"[!-~]{0,63}")
+# A number, or a field of dnsmasq's dhcp-host that is no name: a lease time, a tag, an identifier or an IPv6 address.
+_NO_NAME = re.compile(r"\d+[smhdw]?|infinite|ignore|(set|tag|net|id):\S+|\[[\da-f]*:\S+\]", re.IGNORECASE)
 # What people and programs write in place of a missing name, such as "-" or "n/a".
 _PLACEHOLDER = re.compile(
     r"[*?._/\u2013\u2014-]+|[(<\[]?(#?n/a|n\.a\.|none|null|unknown|no name)[)>\]]?", re.IGNORECASE
@@ -98,6 +100,7 @@ def read_reservations(data: bytes, source: str) -> Sheet:
     """Parse CSV rows of MAC address, IP address, name and more. Raises :class:`CtlError` naming the bad rows."""
     layout, rows, macs_outside_table = _find_table(_text(data, source), source)
     _drop_useless_columns(layout.columns, rows)
+    ignored_cells = _clear_false_names(layout, rows)
     hosts = []
     errors = []
     # The numbers of the rows to report as left out. Each row that is read below is removed from them.
@@ -123,7 +126,8 @@ def read_reservations(data: bytes, source: str) -> Sheet:
             errors.append(f"{source}: row {number}: {error}")
     if errors:
         raise CtlError("\n".join((*errors[:MAX_ERRORS], f"nothing was imported; bad rows: {len(errors)}")))
-    return Sheet(hosts, _ignored_columns(layout, rows), _shortened(list(map(str, sorted(unread)))))
+    ignored = _ignored_columns(layout, rows) + ignored_cells
+    return Sheet(hosts, ignored, _shortened(list(map(str, sorted(unread)))))
 
 
 def _drop_useless_columns(columns: dict[str, int], rows: list[Row]) -> None:
@@ -131,6 +135,20 @@ def _drop_useless_columns(columns: dict[str, int], rows: list[Row]) -> None:
         del columns["subnet"]  # many spreadsheets have a mask or a VLAN's name there
     if "client_id" in columns and all(read_mac(_cell(cells, columns["mac"])) for _, cells in rows):
         del columns["client_id"]  # needed only by hosts without a MAC address
+
+
+def _clear_false_names(layout: _Layout, rows: list[Row]) -> list[str]:
+    """Without headings, the column of names is a guess. Empty its cells that hold something else, and list them."""
+    column = layout.columns.get("name")
+    if layout.headings or column is None:
+        return []
+    cleared = []
+    for number, cells in rows:
+        cell = _cell(cells, column)
+        if _field_of(cell) != "name":
+            cleared.append(f"{cell[:_MAX_HEADING]!r} in row {number}")
+            cells[column] = ""
+    return _shortened(cleared)
 
 
 def _cell(cells: list[str], column: int) -> str:
@@ -238,16 +256,17 @@ def _is_comment(cells: list[str]) -> bool:
 
 
 def _layout(rows: list[Row]) -> _Layout:
-    """Identify the columns: by the last row of headings above the first MAC address, or else by that address's row."""
+    """Identify the columns: by the last row of headings above the first MAC address, or else by their content."""
     above = list(takewhile(lambda row: "mac" not in _columns_by_content(row[1]), rows))
     layout = _layout_by_headings(above)
     if len(above) == len(rows):  # no row has a MAC address
         return layout
     number, cells = rows[len(above)]
-    by_content = _columns_by_content(cells)
-    address_column = by_content.get("address")
     if not layout.columns:  # there are no headings
-        return _Layout(by_content, headings=[], first_row=_first_row_with_address(above, address_column) or number)
+        further = [each for _, each in rows[len(above) + 1 :] if not _is_comment(each)]
+        columns = _columns_by_content(cells, *further)
+        return _Layout(columns, headings=[], first_row=_first_row_with_address(above, columns.get("address")) or number)
+    address_column = _columns_by_content(cells).get("address")
     if address_column is not None and address_column not in layout.columns.values():
         layout.columns.setdefault("address", address_column)  # its heading was not recognised
     return layout
@@ -283,17 +302,24 @@ def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
     return columns
 
 
-def _columns_by_content(cells: Sequence[str]) -> dict[str, int]:
-    """Return the first column of a row that looks like an IP address, a MAC address and a name."""
+def _columns_by_content(*rows: Sequence[str]) -> dict[str, int]:
+    """Return the columns of the first MAC address, IP address and name in the rows. No column serves twice."""
+    found = [(_field_of(cell), column) for cells in rows for column, cell in enumerate(cells)]
     columns: dict[str, int] = {}
-    for column, cell in enumerate(cells):
-        if re.fullmatch(r"\d+(\.\d+){3}", cell) or read_prefix(cell):
-            columns.setdefault("address", column)
-        elif read_mac(cell):
-            columns.setdefault("mac", column)
-        elif not cell.isdigit():
-            columns.setdefault("name", column)
+    for wanted in ("mac", "address", "name"):
+        for field, column in found:
+            if field == wanted and column not in columns.values():
+                columns.setdefault(field, column)
     return columns
+
+
+def _field_of(cell: str) -> str | None:
+    """Return the field that a cell looks like. An empty cell may be a missing name."""
+    if re.fullmatch(r"\d+(\.\d+){3}", cell) or read_prefix(cell):
+        return "address"
+    if read_mac(cell):
+        return "mac"
+    return None if _NO_NAME.fullmatch(cell) else "name"
 
 
 def _host(fields: Mapping[str, str]) -> dict[str, Any]:
