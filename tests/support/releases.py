@@ -20,6 +20,7 @@ COMMITS = {
     "0.8.0": "111b5618",
     "0.9.0": "1324bd0f",
     "0.10.0": "7769a99d",
+    "0.11.0": "9d68fe54",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
