@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 
 import pytest
@@ -34,6 +35,7 @@ def test_pool_covers_peak_demand(demand: Demand) -> None:
     needed_by_clients = plan.held_addresses
     kept_spare = demand.nodes * demand.spares
     assert plan.pool.num_addresses - 2 >= needed_by_clients + kept_spare
+    assert plan.recommended_pool.supernet_of(plan.pool)
     assert plan.held_addresses >= demand.clients
     assert plan.blocks << plan.block_bits == plan.pool.num_addresses
 
@@ -41,8 +43,9 @@ def test_pool_covers_peak_demand(demand: Demand) -> None:
 @given(DEMANDS)
 def test_the_daemon_accepts_the_plan(demand: Demand) -> None:
     plan = make_plan(demand)
-    pool = Pool(int(plan.pool.network_address), plan.pool.prefixlen, 1 << plan.block_bits)
-    NodeConfig(pool, spare_leases=demand.spares, lease_time_s=demand.lease_s)
+    for network in (plan.pool, plan.recommended_pool):
+        pool = Pool(int(network.network_address), network.prefixlen, 1 << plan.block_bits)
+        NodeConfig(pool, spare_leases=demand.spares, lease_time_s=demand.lease_s)
     assert plan.promise_s <= 65535
 
 
@@ -101,9 +104,17 @@ def test_text_and_json_output(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--nodes", "40", "--clients", "300"]) == 0
     text = capsys.readouterr().out
     assert max(map(len, text.splitlines())) <= 80
-    assert "ddhcp -N 10.0.0.0/22 -b 2" in text
+    assert "ddhcp -N 10.0.0.0/17 -b 2" in text
+    assert re.search(r"^minimum pool +10.0.0.0/22 ", text, re.MULTILINE)
     assert main(["--nodes", "40", "--clients", "300", "--json"]) == 0
-    assert json.loads(capsys.readouterr().out)["pool"] == "10.0.0.0/22"
+    plan = json.loads(capsys.readouterr().out)
+    assert (plan["pool"], plan["blocks"]) == ("10.0.0.0/22", 256), "a released script must get the same pool as before"
+    assert plan["recommended_pool"] == "10.0.0.0/17"
+
+
+@pytest.mark.parametrize(("clients", "prefix_len"), [(80, 19), (8_000_000, 8)])
+def test_the_recommended_pool_has_room_as_far_as_a_private_network_allows(clients: int, prefix_len: int) -> None:
+    assert make_plan(Demand(nodes=20, clients=clients)).recommended_pool.prefixlen == prefix_len
 
 
 def test_invalid_demand_exits_with_2(capsys: pytest.CaptureFixture[str]) -> None:

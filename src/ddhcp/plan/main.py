@@ -22,6 +22,9 @@ _EXAMPLES = (
     "The estimates are averages; the manual lists the assumptions under Sizing.\n"
     "Exit status: 0 success, 2 invalid or infeasible input."
 )
+_COST_OF_MINIMUM = (
+    "in the minimum pool, a split mesh often gives one address to two clients, and absent clients lose their addresses"
+)
 
 
 def duration_s(text: str) -> int:
@@ -55,7 +58,9 @@ def build_parser() -> argparse.ArgumentParser:
     )  # fmt: skip
     parser.add_argument("--lease", metavar="TIME", type=duration_s, default=300, help="lease time (default 5m)")
     parser.add_argument("--spares", metavar="N", type=int, default=2, help="spare addresses per node (default 2)")
-    parser.add_argument("--json", action="store_true", help="print the plan as JSON")
+    parser.add_argument(
+        "--json", action="store_true", help="print the plan as JSON, with the minimum as pool, and recommended_pool"
+    )
     parser.add_argument("-V", "--version", action="version", version=f"ddhcp-plan {__version__}")
     return parser
 
@@ -70,7 +75,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 2
     try:
         if given.json:
-            print(json.dumps(dataclasses.asdict(plan) | {"pool": str(plan.pool)}))
+            print(json.dumps(dataclasses.asdict(plan), default=str))
         else:
             _show(plan)
         sys.stdout.flush()
@@ -82,9 +87,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _show(plan: Plan) -> None:
     size = 1 << plan.block_bits
+    pool = plan.recommended_pool
     rows = (
-        ("pool", str(plan.pool), f"{plan.pool.num_addresses:,} addresses; any network of this size will do"),
-        ("block", f"{size}", f"addresses (-b {plan.block_bits}), so {plan.blocks:,} blocks"),
+        ("pool", str(pool), f"{pool.num_addresses:,} addresses; any network of this size will do"),
+        ("minimum pool", str(plan.pool), f"{plan.pool.num_addresses:,} addresses; see the note"),
+        ("block", f"{size}", f"addresses (-b {plan.block_bits}), so {pool.num_addresses // size:,} blocks"),
         ("lease", f"{plan.demand.lease_s} s", "clients renew after half of it"),
         ("addresses held", f"{plan.held_addresses:,}", "at peak time, including departed clients"),
         ("busiest node", f"{plan.busiest_blocks}", "blocks"),
@@ -100,10 +107,10 @@ def _show(plan: Plan) -> None:
     name_width, value_width = (max(len(row[column]) for row in rows) for column in (0, 1))
     for name, value, meaning in rows:
         print(f"{name:{name_width}}  {value:>{value_width}}  {meaning}")
-    for note in plan.notes:
+    for note in (_COST_OF_MINIMUM, *plan.notes):
         print(fill(f"note: {note}", 80))
     options = f"-b {plan.block_bits} -s {plan.demand.spares} -o lease-time={plan.demand.lease_s}"
-    print(f"\nddhcp -N {plan.pool} {options}")
+    print(f"\nddhcp -N {pool} {options}")
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 
 from ..core.policy import MAX_LEASE_S
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN
+from ..core.state.absent_clients import CLAIMED_ONE_IN, MAX_IN_MESH
 from ..core.state.blocks import MAX_TIMEOUT_S
 from ..core.state.claim_lifetime import CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
 from ..core.state.context import CLAIM_SLACK_S
@@ -67,6 +68,9 @@ class Plan:
 
     ``held_addresses``: the leases at the peak, including unexpired leases of clients that have left. ``promise_s``: the
     lifetime of a block claim. ``notes``: one-line remarks for the user.
+
+    ``pool`` and ``blocks`` are the minimum. Scripts may set up each node from them, and all nodes of a mesh need the
+    same pool, so a release must not change these values.
     """
 
     demand: Demand
@@ -82,6 +86,7 @@ class Plan:
     renewals_per_s: float
     unavailable_after_crash_s: int
     notes: list[str] = field(default_factory=list)
+    recommended_pool: ipaddress.IPv4Network = field(kw_only=True)
 
 
 def make_plan(demand: Demand) -> Plan:
@@ -116,7 +121,7 @@ def make_plan(demand: Demand) -> Plan:
         demand=demand,
         held_addresses=held,
         block_bits=bits,
-        pool=ipaddress.IPv4Network((int(DEFAULT_PRIVATE.network_address), prefix_len)),
+        pool=_private_network(prefix_len),
         blocks=1 << (32 - prefix_len - bits),
         busiest_blocks=busiest_blocks,
         promise_s=claim_s,
@@ -126,7 +131,22 @@ def make_plan(demand: Demand) -> Plan:
         renewals_per_s=round(demand.clients / (demand.lease_s / 2), 2),
         unavailable_after_crash_s=peer_down_s,
         notes=_notes(demand, busiest_blocks),
+        recommended_pool=_pool_with_room(demand, held),
     )
+
+
+def _pool_with_room(demand: Demand, held: int) -> ipaddress.IPv4Network:
+    """Return a pool that stays mostly unclaimed while the nodes keep the addresses of absent clients.
+
+    There, nodes that cannot hear each other rarely claim the same block.
+    """
+    claimed = held + demand.nodes * (demand.spares + MAX_IN_MESH)
+    prefix_len = 32 - math.ceil(math.log2(CLAIMED_ONE_IN * claimed))
+    return _private_network(max(prefix_len, MIN_PREFIX_LEN))
+
+
+def _private_network(prefix_len: int) -> ipaddress.IPv4Network:
+    return ipaddress.IPv4Network((DEFAULT_PRIVATE.network_address, prefix_len))
 
 
 def _block_bits(demand: Demand, held: int, busiest_held: int) -> int:
