@@ -6,6 +6,7 @@ import errno
 import http.client
 import json
 import os
+import pty
 import re
 import signal
 import socket
@@ -128,7 +129,9 @@ def test_in_a_container_the_commands_work_on_a_simulated_mesh_behind_a_token(iso
     ):
         player.see(r"(?s)simulated.*refuses network namespaces \(their number is limited.*--privileged")
         town_hall = player.see(LINK)
-        assert json.loads(get(town_hall, "/api/v1/status"))["simulated"]
+        status = json.loads(get(town_hall, "/api/v1/status"))
+        assert status["simulated"]
+        assert {"name": "bakery", "url": "http://127.0.0.1:8671/"} in status["dashboards"]
         get(town_hall, "/api/v1/clients", host="foreign.example:8670", status=421)
         with closing(http.client.HTTPConnection("127.0.0.2", 8670, timeout=PATIENCE_S)) as stranger:
             stranger.request("GET", "/api/v1/clients")
@@ -152,6 +155,28 @@ def test_in_a_container_the_commands_work_on_a_simulated_mesh_behind_a_token(iso
         assert player.process.wait(PATIENCE_S) == 0
         assert not os.listdir(files)
         assert "Traceback" not in player.screen.read_text()
+
+
+@pytest.mark.netns
+@pytest.mark.slow
+def test_a_job_in_the_background_serves_its_link_and_takes_commands_after_fg(isolated: None, tmp_path: Path) -> None:
+    keyboard, terminal = pty.openpty()
+    # The shell leads a session, so the first terminal that it opens controls its jobs.
+    script = 'exec 3<&0 0<>"$0" 2>&0; set -m; setpriv --pdeathsig KILL "$@" 2>&1 & read -u 3; jobs; fg'
+    shell = ["setsid", "bash", "-c", script, os.ttyname(terminal)]
+    command = [*AS_IN_A_CONTAINER, *shell, ROOT / "network-test", "play"]
+    with (
+        open(keyboard, "wb", buffering=0) as keys,
+        open(terminal, "rb"),
+        tempfile.TemporaryDirectory(dir="/tmp") as files,
+        Player(tmp_path / "screen", command, os.environ | {"TMPDIR": files, "LC_ALL": "C"}) as player,
+    ):
+        town_hall = player.see(LINK)
+        player.see("mesh> ")
+        assert "<title>" in get(town_hall, "/")
+        assert player.type("", "Running|Stopped")[0] == "Running"
+        keys.write(b"quit\n")
+        player.see("The mesh is gone")
 
 
 @pytest.mark.netns

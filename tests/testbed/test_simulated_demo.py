@@ -24,6 +24,7 @@ def test_a_simulated_client_keeps_its_address(capsys: pytest.CaptureFixture[str]
     text = " ".join(capsys.readouterr().out.split())
     assert "refuses network namespaces (Operation not permitted)" in text
     assert kernel.namespace_remedy() in text
+    assert text.endswith("a mesh to play with, and its dashboard.")
     assert re.search(r"has (10\S+) .* still has \1 Simulated: Node 0.* killed.* still has \1 The simulated demo", text)
 
 

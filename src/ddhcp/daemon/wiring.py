@@ -35,6 +35,7 @@ from .control_socket.server import ControlSocket
 from .core_config import network_mismatches, network_warnings, on_batman
 from .effect_runner import ONLY_RENEWALS, EffectRunner
 from .health.daemon_checks import DaemonState
+from .health.dashboards import forwarded_dashboards
 from .health.miswiring import wiring_findings
 from .health.status import Health
 from .history.query import History
@@ -328,6 +329,7 @@ class Parts:
             scarce_disk_bytes=free_bytes_if_low(self.store.path) if self.store.path is not None else None,
             dns_faults=names.listen_faults() if names is not None else (),
             names_error=names.error if names is not None else None,
+            forwarded_dashboards=forwarded_dashboards(),
         )
 
     def dns_name(self, address: int) -> str | None:

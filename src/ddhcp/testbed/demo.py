@@ -76,7 +76,7 @@ def _simulate(console: Narrator, refusal: OSError) -> int:
         console.print(f"\n[bold red]The simulated demo failed:[/] {escape(str(error))}")
         return 1
     console.print("\n[bold green]The simulated demo succeeded.[/]")
-    console.print(f"{_NEXT_STEP} It needs network namespaces.")
+    console.print(_NEXT_STEP)
     return 0
 
 

@@ -65,6 +65,7 @@ class DaemonState:
     http_file_errors: tuple[str, ...] = ()
     client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
     is_simulated: bool = False
+    forwarded_dashboards: Mapping[str, str] = field(default_factory=dict)  # URLs by node name, in ``network-test play``
 
     @property
     def has_client_link(self) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from ...core import Node
@@ -12,15 +14,23 @@ from .subnets import node_name
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-# URLs by node name, filled by ``network-test play``, whose nodes cannot know the ports at which a browser finds them.
-FORWARDED: Final[dict[str, str]] = {}
+# Words of the form NAME=URL, from ``network-test play``. Its nodes cannot know the ports at which a browser finds them.
+FORWARDED_VARIABLE: Final = "DDHCP_TESTBED_DASHBOARDS"
 
 
-def other_dashboards(node: Node, evidence: Evidence, mesh: MeshNodes, now: float) -> list[replies.Dashboard]:
+def forwarded_dashboards() -> dict[str, str]:
+    """Return the URLs that the environment gives, by node name."""
+    pairs = (word.partition("=") for word in os.environ.get(FORWARDED_VARIABLE, "").split())
+    return {name: url for name, _, url in pairs}
+
+
+def other_dashboards(
+    node: Node, evidence: Evidence, mesh: MeshNodes, forwarded: Mapping[str, str], now: float
+) -> list[replies.Dashboard]:
     """Return the dashboards that the partners, or a few mesh nodes, have reported. Missing nodes come last."""
     reported = evidence.mesh_dashboards | {peer: evidence.dashboard_of(peer) for peer in evidence.of_partners(now)}
-    forwarded = [(name, url) for name, url in FORWARDED.items() if name != node.config.name]
-    urls = forwarded or [(node_name(node, peer), url) for peer, url in reported.items()]
+    given = [(name, url) for name, url in forwarded.items() if name != node.config.name]
+    urls = given or [(node_name(node, peer), url) for peer, url in reported.items()]
     missing = {node_name(node, peer.address) for peer in mesh.missing}
     urls.sort(key=lambda named: (named[0] in missing, named[0]))
     return [{"name": name, "url": url} for name, url in urls if url]

@@ -172,7 +172,7 @@ class Health:
             "name": inspect.name_of(inspect.address) or None,
             "client_address": inspect.client_address(inspect.address) or None,
             "simulated": daemon.is_simulated,
-            "dashboards": other_dashboards(node, self._cluster.evidence, mesh, now),
+            "dashboards": other_dashboards(node, self._cluster.evidence, mesh, daemon.forwarded_dashboards, now),
             "health": level,
             "ready": is_ready,
             "devices": device_service(node, found, redundancy, judged, admitted, rivals_on_client_links(rivals), now),

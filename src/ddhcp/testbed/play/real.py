@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
 
+from ...daemon.health.dashboards import FORWARDED_VARIABLE
 from .. import kernel, layout
 from ..dhcpclient import ClientGroup
 from ..forwarder import Forwarder
@@ -96,8 +97,8 @@ class RealVillage(Village):
     def _launch(self, realm: int, arguments: Sequence[str]) -> None:
         # On a UNIX socket the daemon would accept any Host header, so a foreign web page could read the dashboard.
         http = ("--http", f"127.0.0.1:{FIRST_PORT}")
-        setup = f"from ddhcp.daemon.health.dashboards import FORWARDED; FORWARDED.update({self._dashboards!r})"
-        self._nodes[realm] = Node(self._network, realm, (*arguments, *http), setup=setup)
+        dashboards = " ".join(f"{name}={url}" for name, url in self._dashboards.items())
+        self._nodes[realm] = Node(self._network, realm, (*arguments, *http), {FORWARDED_VARIABLE: dashboards})
 
     def _directory(self, realm: int) -> Path:
         return self._network.runtime_directory(realm)

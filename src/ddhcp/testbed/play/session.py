@@ -7,6 +7,7 @@ import os
 import shlex
 import signal
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address
 
@@ -38,6 +39,7 @@ _ARGUMENTS = {
 _SIMULATED = "This mesh is simulated: ddhcp's real core and dashboard run on a virtual network."
 _USUAL_PORTS = f"{FIRST_PORT}-{FIRST_PORT + REALMS[-1]}"
 _ROAM_TIMEOUT_S = 10.0
+_READ_AGAIN_S = 0.5
 
 
 def run(address: IPv4Address) -> int:
@@ -96,12 +98,22 @@ def _typed_lines(prompt: str) -> Iterator[str]:
     is_terminal = sys.stdin.isatty()
     while True:
         print(f"\n{prompt}> " if is_terminal else "", end="", flush=True)
-        line = sys.stdin.buffer.readline().decode(errors="replace")
+        line = _read_line()
         if not line and not is_terminal:
             signal.pause()
         if not line or line.strip() in ("quit", "exit"):
             return
         yield line
+
+
+def _read_line() -> str:
+    """Wait for a line. A job in the background cannot read its input until `fg`, and one under nohup never can."""
+    signal.signal(signal.SIGTTIN, signal.SIG_IGN)  # or the kernel would stop this process, which serves the dashboards
+    while True:
+        try:
+            return sys.stdin.buffer.readline().decode(errors="replace")
+        except OSError:
+            time.sleep(_READ_AGAIN_S)  # no signal tells a running job of `fg`
 
 
 def _execute(words: list[str], village: Village, devices: Devices) -> None:

@@ -16,7 +16,6 @@ from pathlib import Path
 from ...console.errors import StartError
 from ...core import effects as f
 from ...core import events as e
-from ...daemon.health.dashboards import FORWARDED
 from ...dhcp import constants as c
 from ...dhcp import parse_udp_frame, udp_frame
 from ...system.clock import boot_time
@@ -64,7 +63,6 @@ class SimulatedVillage(Village):
 
     def __init__(self, address: IPv4Address) -> None:
         super().__init__(address)
-        FORWARDED.update(self._dashboards)
         self._files = tempfile.TemporaryDirectory(prefix="ddhcp-play-")
         self._selector = selectors.DefaultSelector()
         self._mesh = _Mesh(self._selector)
@@ -94,7 +92,9 @@ class SimulatedVillage(Village):
         flags = [*arguments, "--http", f"{self._address}:{self.ports[realm]}"]
         with self._lock:
             try:
-                daemon = SimulatedDaemon(self._mesh, realm, flags, self._directory(realm), self._selector)
+                daemon = SimulatedDaemon(
+                    self._mesh, realm, flags, self._directory(realm), self._selector, self._dashboards
+                )
             except StartError as error:
                 raise TestbedError(str(error)) from None
             self._mesh.daemons[realm] = daemon

@@ -6,7 +6,7 @@ import contextlib
 import logging
 import random
 import selectors
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -50,11 +50,19 @@ class SimulatedDaemon(VirtualHost):
     """Puts a new core in the place ``number`` of a swarm. Raises :class:`~ddhcp.console.errors.StartError`.
 
     ``flags`` are those of ``ddhcp``. The caller's loop calls :meth:`run`, and the callbacks in ``selector``.
+    ``dashboards``: the URLs of all nodes, by name.
     """
 
     def __init__(
-        self, swarm: Swarm, number: int, flags: Sequence[str], directory: Path, selector: selectors.BaseSelector
+        self,
+        swarm: Swarm,
+        number: int,
+        flags: Sequence[str],
+        directory: Path,
+        selector: selectors.BaseSelector,
+        dashboards: Mapping[str, str],
     ) -> None:
+        self._dashboards = dashboards
         settings = parse(flags).settings()
         shared = ConfigManager(settings, ConfigFile(directory / "store"), _config)
         swarm.install_core(number, Node(shared.effective.config, random.Random()))
@@ -93,7 +101,7 @@ class SimulatedDaemon(VirtualHost):
         self.feed_event(e.Reconfigure(config))
 
     def daemon_state(self) -> DaemonState:
-        return replace(super().daemon_state(), store="memory", is_simulated=True)
+        return replace(super().daemon_state(), store="memory", is_simulated=True, forwarded_dashboards=self._dashboards)
 
     def start(self) -> None:
         """Start the node from its disk, and serve its dashboard."""
