@@ -92,7 +92,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
-          description: "Known leases are still renewed. If the peer is off and will stay off, ddhcpctl peer-down takes over its free addresses."
+          description: "ddhcpctl status says which devices are served. If the peer is off and will stay off, ddhcpctl peer-down takes over its free addresses."
       - alert: DdhcpLeasesUnreplicated
         expr: ddhcp_leases_unreplicated > 0 or ddhcp_dhcp6_leases_unreplicated > 0
         for: 5m

@@ -17,5 +17,6 @@ def test_a_cause_stands_for_its_consequences_and_the_verdict_comes_last():
     result |= summary.verdict({"devices": {"text": "New devices must wait."}, "attention": entries(own)})
     printed = summary.text(result, with_join_command=False)
     assert printed.count("The link is down.") == printed.count("There is no router.") == 1
+    assert "Check      3 findings;" in printed
     assert "Copies" not in printed
     assert printed.endswith("Reported by attic: Directory open to others.\n\nNew devices must wait.")

@@ -80,5 +80,7 @@ def is_endless(left_s: float) -> bool:
 
 
 def expiry(left_s: float) -> str:
-    """Format the time until a lease expires."""
+    """Format the time until a lease expires. An address may be kept for its client beyond that time."""
+    if left_s < 0:
+        return "expired"
     return "never" if is_endless(left_s) else duration(left_s)

@@ -269,7 +269,8 @@ def _explain_classic(daemon: Daemon, subject: str) -> replies.LocalExplanation:
         raise UnsupportedByClassic("a classic daemon can only say who owns an address; give an IPv4 address") from None
     for row in daemon.classic_blocks()["blocks"]:
         if IPv4Address(row["first"]) <= address <= IPv4Address(row["last"]):
-            who = "this server" if row["state_name"] == "ours" else f"server {row['owner']}"
+            owner = f"server {row['owner']}" if row["owner"].strip("0") else "its owner is unknown"
+            who = "this server" if row["state_name"] == "ours" else owner
             because = [f"Block {row['index']} ({row['first']} to {row['last']}) is {row['state_name']}: {who}."]
             return {
                 "address": subject,

@@ -55,6 +55,8 @@ def node_text(inspect: Inspection, node: NodeIdentity) -> str:
     """Format a node's name with its IPv4 address, or else with its address on the server link."""
     name = inspect.name_of(node)
     address = inspect.client_address(node) or address_text(node)
+    if address is None:  # a relayed claim need not name the block's owner
+        return "an unknown server"
     return f"{name} ({address})" if name else f"the server at {address}"
 
 

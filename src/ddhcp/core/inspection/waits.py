@@ -29,6 +29,7 @@ from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.ledger import Row
 from ..state.peers import Peers
+from ..state.ranks import TRUSTED
 from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
@@ -167,6 +168,21 @@ class WaitInspection(Component):
             return self._arbitration.missing_claimants(index, now)
         peer = self._peers.get(self._leases.allocator(address))
         return [peer.address] if peer is not None and peer.is_unreachable and not peer.has_handed_over else []
+
+    def absent_allocator(self, address: Address) -> NodeIdentity | None:
+        """Return the server that alone may lease an unbound address, if that server is stopped or missing."""
+        if not self._leases.has_block(self._context.pool.index_of(address)):
+            return None
+        peer = self._peers.get(self._leases.allocator(address))
+        return peer.address if peer is not None and peer.is_unreachable else None
+
+    def is_deferred(self, address: Address, now: float) -> bool:
+        """Return whether an unbound address is leased last, because another node may use it unheard."""
+        index = self._context.pool.index_of(address)
+        replicas = self._replica_sets.get(index)
+        if replicas is None:
+            return self._silences.of_block(index, now) != TRUSTED
+        return self._silences.of_address(address, replicas, now) != TRUSTED
 
     def is_down(self, node: NodeIdentity) -> bool:
         """Return whether a missing server was declared down, here or by the partners that have met it."""

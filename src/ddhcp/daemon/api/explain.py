@@ -174,7 +174,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     elif is_excluded:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif known is not None:
-        because.append(_describe_ipv4_lease(known, now))
+        because.append(_describe_ipv4_lease(inspect, known, now))
     else:
         because += _describe_unleased(
             inspect, address, block, now, is_withheld=bool(withheld), has_host=host is not None
@@ -200,12 +200,23 @@ def _describe_unleased(
         return [f"The address has no lease here, but {node_text(inspect, missing[0])} may have leased it unheard."]
     if is_withheld:
         return ["The address has no lease here."]
-    if block is not None:
-        return ["The address has no lease: it is free."] if block.state == BlockState.OURS else []
+    if block is not None and block.state != BlockState.OURS:
+        return []
+    if block is not None or inspect.waits.is_deferred(address, now):
+        return [f"The address has no lease here: {availability(inspect, address, now)}."]
     # No server owns the block. The reserved host may still get the address, or any client while a partner is silent.
     if has_host or inspect.believes_clients(now):
         return ["The address has no lease here."]
     return ["The address has no lease. A client that requests the address is refused."]
+
+
+def availability(inspect: Inspection, address: Address, now: float) -> str:
+    """Say in a clause whether an address without a running lease is free."""
+    if allocator := inspect.waits.absent_allocator(address):
+        return f"only {node_text(inspect, allocator)} may lease it, until this server takes over"
+    if inspect.waits.is_deferred(address, now):
+        return "a client of another server may still use it, so new clients get it last"
+    return "it is free"
 
 
 def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: LeaseRow) -> replies.LocalExplanation:
@@ -219,7 +230,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     block = inspect.block_at(lease.address, now) if lease is not None else None
     if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
     if (known := known_lease(inspect, chaddr)) is not None:
-        because += [_describe_ipv4_lease(known, now), *_describe_subnet(node, known.address, now)]
+        because += [_describe_ipv4_lease(inspect, known, now), *_describe_subnet(node, known.address, now)]
     else:
         if_nowhere.append(f"This server has no lease of {mac_text(chaddr)}.")
         accepted = [dotted(each) for each in node.config.policy.accepted_servers if isinstance(each, int)]
@@ -331,17 +342,18 @@ def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, insp
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:
-        return [f"{name} is free: no server has claimed it."]
+        return [f"{name} is unclaimed."]
     match BlockState(block.state):
         case BlockState.OURS:
             if block.timeout_s <= 0:
                 return [f"{name} is ours, but the claim has expired and must be refreshed."]
             return [f"{name} is ours: this server announces it, and the claim lasts {_claim_time(block)}."]
         case BlockState.CLAIMED:
-            where = inspect.client_address(block.owner_address) or address_text(block.owner_address)
+            claim = f"{name} belongs to {node_text(inspect, block.owner_address)} {_claim_time(block)}."
+            if address_text(block.owner_address) is None:
+                return [f"{claim} This server knows the claim only from a peer's report."]
             return [
-                f"{name} belongs to server {block.owner_name or block.owner.hex()} at {where} {_claim_time(block)}. "
-                "That server and those with copies manage the leases; the others forward requests to them."
+                f"{claim} That server and those with copies manage the leases; the others forward requests to them."
             ]
         case BlockState.CLAIMING:
             return [
@@ -357,11 +369,11 @@ def _claim_time(block: BlockView) -> str:
     return "without an end" if is_endless(block.timeout_s) else f"for another {duration(block.timeout_s)}"
 
 
-def _describe_ipv4_lease(lease: StoredLease, now: float) -> str:
-    return describe_lease(lease, dotted(lease.address), holder_text(lease), now)
+def _describe_ipv4_lease(inspect: Inspection, lease: StoredLease, now: float) -> str:
+    return describe_lease(inspect, lease, dotted(lease.address), holder_text(lease), now)
 
 
-def describe_lease(lease: StoredLease, address: str, who: str, now: float) -> str:
+def describe_lease(inspect: Inspection, lease: StoredLease, address: str, who: str, now: float) -> str:
     """Describe the state of a lease. ``address``, ``who``: what to call them. ``client_list.py`` knows the place."""
     left_s = lease.expires_at - now
     left = duration(max(0.0, left_s))
@@ -386,11 +398,14 @@ def describe_lease(lease: StoredLease, address: str, who: str, now: float) -> st
                 f"declared down.{rest}"
             )
         case "released":
-            return f"{address} was released by {who}; it is free, and that client is preferred for it."
+            return (
+                f"{address} was released by {who}; {availability(inspect, lease.address, now)}. "
+                "Its former client is preferred."
+            )
         case "expired":
             return (
-                f"The lease of {address} to {who} expired {duration(-left_s)} ago; it is free, and that client is "
-                "preferred for it."
+                f"The lease of {address} to {who} expired {duration(-left_s)} ago; "
+                f"{availability(inspect, lease.address, now)}. Its former client is preferred."
             )
         case "declined":
             if keys.is_conflict(lease.identity):

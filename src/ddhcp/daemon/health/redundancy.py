@@ -243,7 +243,10 @@ def _has_partner_in_sync(view: RedundancyView) -> bool:
 
 
 def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) -> tuple[str, list[Remedy]]:
-    """Say what the absence of a peer means for clients, and what the operator can do. The first fitting case wins."""
+    """Say what the absence of a peer means, and what the operator can do. The first fitting case wins.
+
+    Only ``device_service.py`` promises renewals, since they depend on the other findings too.
+    """
     peer_down = Remedy(commands.PEER_DOWN, label(peer))
     retire = Remedy(commands.RETIRE, label(peer))
     if _has_partner_in_sync(view):
@@ -255,7 +258,7 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) ->
         remedies = [Remedy(commands.PEER_DOWN, label(x)) for x in absent if x.state != "down"]
         lines = listed([f"`{each}`" for each in remedies])
         return (
-            "Known leases are still renewed. Start one of the missing servers. If they are off and will stay off, run "
+            "Start one of the missing servers. If they are off and will stay off, run "
             f"{lines}; their free addresses are then taken over after up to a lease time."
         ), remedies
     if peer.phase == STOPPED.name:
@@ -270,7 +273,7 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) ->
             f"client. Repair the link or, if the partner is off, run `{peer_down}`."
         ), [peer_down]
     if is_unconfirmed:
-        return "Known leases are still renewed.", []
+        return "Start that server, or repair the link.", []
     if view.has_resigned:  # back from a clean stop, and not synchronised since
         return (
             "This server renews only the leases from before its shutdown, and handed most free addresses over then. "
@@ -278,13 +281,13 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) ->
         ), [peer_down]
     is_mesh_node_with_timer = not peer.is_partner and peer.ends_s is not None
     if is_mesh_node_with_timer:
-        return "The leases that this node stores are still renewed, and the mesh takes over by itself.", []
+        return "The mesh takes over by itself.", []
     delay = f" within {at_most(takeover.wait_s)}" if takeover.wait_s else ""
     has_timer = takeover.missing and not is_endless(takeover.timer_s)
     until = f" for up to {at_most(takeover.latest_s)}" if has_timer else ""
     return (
-        f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and "
-        f"will stay off, `{peer_down}` takes them over{delay}."
+        f"Its free addresses cannot be used{until}. "
+        f"If it is off and will stay off, `{peer_down}` takes them over{delay}."
     ), [peer_down]
 
 

@@ -30,7 +30,15 @@ from ....primitives.identifiers import Address
 from ...health.waits import why_reserved_is_withheld, why_withheld
 from ...rows import mac_text, node_text
 from ..arguments import RequestError
-from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease, reason_text
+from ..explain import (
+    OUTCOMES,
+    availability,
+    decision_fields,
+    decisions_for_address,
+    describe_decision,
+    describe_lease,
+    reason_text,
+)
 
 if TYPE_CHECKING:
     from ....control_protocol import replies
@@ -102,7 +110,7 @@ class Explainer:
                 left = duration(max(0.0, lease.expires_at - now))
                 because.append(f"{client} has made this address itself, and registered it for {left}.")
                 return _of_address(leased, because, decisions=[])
-            because.append(describe_lease(lease, holder.text, client, now))
+            because.append(describe_lease(node.inspect, lease, holder.text, client, now))
         if hosts:
             because += why_reserved_is_withheld(node.inspect, slot, str(leased), now)
         else:
@@ -145,7 +153,7 @@ class Explainer:
             return withheld
         if is_listed6(holder, host):  # the host itself has the lease
             return withheld
-        return [describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", now), *withheld]
+        return [describe_lease(inspect, lease, holder.text, f"DUID {holder.duid.hex(':')}", now), *withheld]
 
     def _outside(self, wanted: Prefix) -> str:
         """Say why an address or prefix is not among those that this server leases."""
@@ -168,7 +176,8 @@ class Explainer:
         if block is not None and block.state == BlockState.CLAIMED:
             sentences = [f"Its block belongs to {node_text(self._node.inspect, block.owner_address)}."]
         elif block is not None and block.state == BlockState.OURS:
-            sentences = ["Its block belongs to this server." if is_bound else "It has no lease, and is this server's."]
+            sentences = [] if is_bound else [f"It has no lease here: {availability(self._node.inspect, slot, now)}."]
+            sentences.append("Its block belongs to this server.")
         else:
             sentences = [] if is_bound else ["It has no lease. A server claims it when it needs more."]
         if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
