@@ -124,6 +124,24 @@ def test_an_installed_ddhcp_advises_apt_only_where_that_helps(
         assert lack(package).endswith(remedy)
 
 
+@pytest.mark.parametrize(("record", "installer"), [("uv-receipt.toml", "uv tool"), ("pipx_metadata.json", "pipx")])
+def test_an_installation_without_pip_is_repeated_with_its_former_extras_and_the_missing_one(
+    record: str, installer: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / record).touch()
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    monkeypatch.setattr(optional_dependencies, "__file__", "/opt/lib/ddhcp/console/optional_dependencies.py")
+    monkeypatch.setattr(optional_dependencies, "why_unusable", lambda name: None if name == "apprise" else "missing")
+    assert (
+        lack("starlette") == f"missing; repeat your `{installer} install` with `--force` and the extras [http,notify]"
+    )
+
+
+def test_each_extra_is_known_by_a_package_of_its_own() -> None:
+    for package, extra in optional_dependencies.EXTRA_OF.items():
+        assert f"{package}>={OLDEST[package]}" in PROJECT["optional-dependencies"][extra]
+
+
 def test_the_oldest_versions_are_those_that_pip_requires() -> None:
     extras = [PROJECT["optional-dependencies"][name] for name in ("dns", "etcd", "http", "notify")]
     required = dict(line.split(">=") for lines in (PROJECT["dependencies"], *extras) for line in lines)

@@ -21,7 +21,10 @@ OLDEST = {
 }
 FOR_HTTP = ("starlette", "uvicorn", "prometheus-client")
 FOR_TESTBED = ("pyroute2", "rich")
+EXTRA_OF = {"apprise": "notify", "dnspython": "dns", "etcd3gw": "etcd", "starlette": "http", "uvicorn": "http"}
 
+# The installers whose environments have no pip, by the file that each leaves there.
+_INSTALLERS = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install"}
 _IN_VENV = (*FOR_HTTP, *FOR_TESTBED, "dpkt")  # what `tools/venv` installs
 _TOO_OLD_IN_DEBIAN = (*FOR_HTTP, "pyroute2")  # in Debian 12
 _MODULES = {"dnspython": "dns", "prometheus-client": "prometheus_client"}
@@ -69,11 +72,21 @@ def _remedy(*packages: str) -> str:
     checkout = Path(__file__).resolve().parent.parent.parent.parent
     if os.path.exists(checkout / "tools" / "launch") and all(package in _IN_VENV for package in packages):
         return f"run `tools/venv` in {checkout}"
+    for record, installer in _INSTALLERS.items():
+        if os.path.exists(Path(sys.prefix, record)):
+            return _repeated_installation(installer, packages)
     wanted = f"{' '.join(packages)} --upgrade"
     if any(package in _TOO_OLD_IN_DEBIAN for package in packages):
         return f"run `pip install {wanted}`"
     debian = " ".join(f"python3-{package}" for package in packages)
     return f"run `pip install {wanted}` or, on Debian 12 and later, `apt install {debian}`"
+
+
+def _repeated_installation(installer: str, packages: tuple[str, ...]) -> str:
+    """Say how to add ``packages``. The present extras are named too, since uv removes those that are left out."""
+    extras = {extra for package, extra in EXTRA_OF.items() if package in packages or not why_unusable(package)}
+    remedy = f"repeat your `{installer}` with `--force`"
+    return f"{remedy} and the extras [{','.join(sorted(extras))}]" if extras else remedy
 
 
 def install_hint(error: ModuleNotFoundError) -> str:
