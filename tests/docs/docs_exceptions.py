@@ -33,7 +33,6 @@ NOT_RUN = {
     "systemctl unmask hostapd": RADIO,
     "systemctl enable --now hostapd": RADIO,
     **dict.fromkeys(mesh_guide.block("YOUR PASSPHRASE").splitlines(), RADIO),
-    **dict.fromkeys(mesh_guide.block("ap_isolate").splitlines(), RADIO),
     **dict.fromkeys(mesh_guide.block("UPLINK=yes").splitlines(), RECIPE),
     **dict.fromkeys(mesh_guide.block("mesh-node.saved").splitlines(), RECIPE),
     "ddhcp init --mesh -c anygw -i br-client": RECIPE,

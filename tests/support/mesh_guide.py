@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-_GUIDE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "mesh.md"
+_ROOT = Path(__file__).resolve().parents[2]
+_GUIDE = _ROOT / "docs" / "how-to" / "mesh.md"
+CHANGELOG = _ROOT / "CHANGELOG.md"
 
 
 def command(start: str) -> str:
@@ -13,9 +15,9 @@ def command(start: str) -> str:
     return next(line for line in _GUIDE.read_text().splitlines() if line.startswith(start))
 
 
-def block(text: str) -> str:
-    """Return the guide's first block of commands that contains ``text``."""
-    return str(next(each for each in re.findall(r"```sh\n(.*?)```", _GUIDE.read_text(), re.DOTALL) if text in each))
+def block(text: str, page: Path = _GUIDE) -> str:
+    """Return a page's first block of commands that contains ``text``."""
+    return str(next(each for each in re.findall(r"```sh\n(.*?)```", page.read_text(), re.DOTALL) if text in each))
 
 
 def firmware_file() -> str:

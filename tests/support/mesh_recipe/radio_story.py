@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from support.mesh_guide import block
+from support.mesh_guide import CHANGELOG, block
 
 from . import steps
 from .on_radios import RadioNode, Station, keep_programs_in_memory, load_drivers
@@ -46,7 +46,7 @@ class Story:
     def upgrade(self) -> None:
         with recovery("The middle node is upgraded from 0.10", self.devices):
             steps.upgrade(self.middle)
-            self.middle.run(block("ap_isolate"))
+            self.middle.run(block("ap_isolate", CHANGELOG))
         steps.expect_answers_to_probes(self.printer, self.first)
 
     def cut_power(self) -> None:
