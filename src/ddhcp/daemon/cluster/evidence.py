@@ -479,7 +479,10 @@ class Evidence:
                 for link, senders in results.answers.items()
             }
             self._due_at = min(self._due_at, now + TRIAL_S)  # when the peers' trials are over too
-            asked = [Resolver(*each) for each in results.resolvers.items()]
+            asked = [
+                Resolver(address, fault, address in results.asked_as_client)
+                for address, fault in results.resolvers.items()
+            ]
             self._with_router = {name for (name, _), has_answered in results.routers.items() if has_answered}
             tried_routers = [Router(address, has_answered) for (_, address), has_answered in results.routers.items()]
             conflicts = [Conflict(*own, mac) for own, mac in results.conflicts.items()]

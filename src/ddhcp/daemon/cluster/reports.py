@@ -154,10 +154,14 @@ class Offered(NamedTuple):
 
 
 class Resolver(NamedTuple):
-    """A DNS server that the sender has asked. ``fault``: why clients cannot use it, or ""."""
+    """A DNS server that the sender has asked. ``fault``: why clients cannot use it, or "".
+
+    ``is_asked_as_client``: the query took the way of the sender's clients, so they get the same result.
+    """
 
     address: str
     fault: str
+    is_asked_as_client: bool = False
 
 
 class Router(NamedTuple):

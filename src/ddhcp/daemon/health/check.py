@@ -9,7 +9,7 @@ collect reports again, and compare them. In tables by server, ``NO_PEER`` stands
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from ipaddress import IPv4Interface
 from typing import TYPE_CHECKING, Final
 
@@ -22,6 +22,7 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings.addresses import read_ipv4
 from ..cluster.evidence import Dated, Evidence
 from ..cluster.reports import Offered, Trial
+from ..links.examination import SILENT
 from ..links.other_servers import THIS_MACHINE
 from ..runtime.deferred import Deferred
 from .findings import FAILING, WARNING
@@ -116,12 +117,14 @@ class Check:
         offered = [each for trial in trials.values() for each in trial.offered]
         own = self._own_findings()
         trials = {peer: _without_effects_of_conflicts(trial) for peer, trial in trials.items()}
+        cut_off = _cut_off_from_resolvers(trials)
         found = [
             *self._conflicts(trials),
             *own,
             *self._findings_of_peers(trials, own),
             *_missing_routers_and_dns(offered),
-            *_failing_resolvers(trials),
+            *self._unreachable_resolvers(cut_off, offered),
+            *_failing_resolvers(trials, reported=cut_off),
             *self._failing_own_resolvers(trials, reports),
         ]
         found += _silent_routers(trials)
@@ -180,6 +183,18 @@ class Check:
                     f"{self._name(peer)} has the address {each.address} on {each.interface}, and so has the host "
                     f"{each.mac}. Give one of them another address.",
                 )
+
+    def _unreachable_resolvers(
+        self, cut_off: Mapping[str, list[NodeIdentity]], offered: list[Offered]
+    ) -> Iterator[Finding]:
+        for address, peers in list(cut_off.items())[:MAX_NAMED]:
+            yield finding(
+                "dns-failing",
+                f"The DNS server {address} does not answer the devices at {listed(sorted(map(self._name, peers)))}. "
+                "If it is in an uplink's home, add it to the mesh recipe's SHARED_NETWORKS there. Otherwise repair it, "
+                f"or name another {_WHERE_DNS}",
+                subnets=[each.network for each in offered if address in each.dns_servers],
+            )
 
     def _failing_own_resolvers(self, trials: Trials, reports: Reports) -> Iterator[Finding]:
         """Report the mesh nodes whose own resolver fails, while another node's works at the common address."""
@@ -268,12 +283,22 @@ def _silent_routers(trials: Trials) -> Iterator[Finding]:
         )
 
 
-def _failing_resolvers(trials: Trials) -> Iterator[Finding]:
-    """Report the DNS servers that fail for every DHCP server that asked them.
+def _cut_off_from_resolvers(trials: Trials) -> dict[str, list[NodeIdentity]]:
+    """Return, for each DNS server beyond the clients' network, the mesh nodes whose clients get no answer from it."""
+    cut_off: dict[str, list[NodeIdentity]] = {}
+    for peer, trial in trials.items():
+        for each in trial.resolvers:
+            if each.is_asked_as_client and each.fault == SILENT:
+                cut_off.setdefault(each.address, []).append(peer)
+    return cut_off
+
+
+def _failing_resolvers(trials: Trials, reported: Container[str]) -> Iterator[Finding]:
+    """Report the DNS servers that fail for every DHCP server that asked them, except the ``reported`` ones.
 
     A DNS server that works for some is not reported: the others may merely have no route to it.
     """
-    asked = [each for trial in trials.values() for each in trial.resolvers]
+    asked = [each for trial in trials.values() for each in trial.resolvers if each.address not in reported]
     working = {each.address for each in asked if not each.fault}
     faults = {each.address: each.fault for each in asked if each.address not in working}
     for address, fault in list(faults.items())[:MAX_NAMED]:

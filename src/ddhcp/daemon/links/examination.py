@@ -6,10 +6,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from .other_servers import Sender
+
+SILENT: Final = "does not answer"  # the fault of a DNS server, also in the results that peers send
 
 Neighbour = tuple[str, str]  # an interface, and an IPv4 address on its link
 
@@ -43,7 +45,7 @@ class Results:
 
     ``answers``: the DHCP servers that answered on each tested link. ``resolvers``: why clients cannot use each DNS
     server, or "". ``routers``: whether each tested router answered. ``conflicts``: the MAC address of any other host
-    that has one of this machine's addresses.
+    that has one of this machine's addresses. ``asked_as_client``: the DNS servers whose queries took the clients' way.
     """
 
     answers: dict[Link, list[Sender]]
@@ -51,3 +53,4 @@ class Results:
     began_at: float = 0.0
     routers: dict[Neighbour, bool] = field(default_factory=dict)
     conflicts: dict[Neighbour, str] = field(default_factory=dict)
+    asked_as_client: set[str] = field(default_factory=set)

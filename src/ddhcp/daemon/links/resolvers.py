@@ -12,6 +12,9 @@ DOMAIN_PORT: Final = 53
 LOCAL_NAME: Final = b"\x09localhost\0"  # a resolver answers this at once, without asking others (RFC 6761 6.3)
 OUTSIDE_NAME: Final = b"\x07example\x03com\0"  # reserved for such uses (RFC 2606)
 
+# A client's query has this TTL after one hop. The mesh recipe filters a node's query with this TTL like a client's.
+_FORWARDED_TTL: Final = 63
+
 _HEADER: Final = struct.Struct("!2sHH6x")  # id, flags, questions (RFC 1035 4.1.1)
 _A_IN: Final = b"\0\1\0\1"
 _IS_RESPONSE = 0x8000
@@ -27,13 +30,17 @@ class Query:
     """A query for the address of ``name``, on a socket that the caller closes. Raises OSError without a route.
 
     With the default ``timeout_s`` of 0 the socket does not block, for a caller that waits for several sockets.
+    ``source``: this machine's address among the clients, to make the query take the way of theirs.
     """
 
-    def __init__(self, server: IPv4Address | IPv6Address, name: bytes, timeout_s: float = 0) -> None:
+    def __init__(self, server: IPv4Address | IPv6Address, name: bytes, timeout_s: float = 0, source: str = "") -> None:
         self._message = _HEADER.pack(os.urandom(2), _WANTS_RECURSION, 1) + name + _A_IN
         self.socket = socket.socket(socket.AF_INET if server.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM)
         try:
             self.socket.settimeout(timeout_s)
+            if source:
+                self.socket.bind((source, 0))
+                self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, _FORWARDED_TTL)
             self.socket.connect((str(server), DOMAIN_PORT))
         except OSError:
             self.socket.close()

@@ -13,7 +13,7 @@ import socket
 import struct
 from collections.abc import Iterator
 from functools import partial
-from ipaddress import IPv6Address, ip_address
+from ipaddress import IPv4Interface, IPv6Address, ip_address
 from typing import Final
 
 from ...core import dotted
@@ -21,7 +21,7 @@ from ...dhcp import DecodeError
 from ...settings.config_warnings import is_unreachable
 from ...system.clock import boot_time
 from .arp_probe import own_address_near, parse_sender, probe_frame
-from .examination import Examination, Link, Neighbour, Results
+from .examination import SILENT, Examination, Link, Neighbour, Results
 from .gateway import steers_dhcp
 from .interfaces import Interface, get_interface
 from .other_servers import DISCOVER_WAIT_S, DISCOVERS, Probe, Sender, ask_servers, note_sender
@@ -37,7 +37,6 @@ MAX_LINKS: Final = 256  # each takes a descriptor; further ones are not tried
 MAX_RESOLVERS: Final = 64
 MAX_ROUTERS: Final = 512
 MAX_OWN_ADDRESSES: Final = 8  # per link
-_SILENT: Final = "does not answer"
 
 _ETH_P_ARP: Final = 0x0806
 _ETH_P_IPV6: Final = 0x86DD
@@ -55,13 +54,16 @@ def examine(wanted: Examination) -> Results:
         for link in wanted.links[:MAX_LINKS]:
             with contextlib.suppress(OSError):  # it has just gone down, which the status reports
                 _ask_link(link, macs.get(link.name, []), results, questions)
+        own = None
+        with contextlib.suppress(OSError):
+            own = _address_among_clients(wanted)
         for address in wanted.resolvers[:MAX_RESOLVERS]:
-            _ask_resolver(address, results, questions)
+            _ask_resolver(address, own, results, questions)
         with contextlib.suppress(OSError):
             _ask_neighbours(wanted, results, questions)
         results.began_at = boot_time()
         questions.ask(ATTEMPTS, REPEAT_S)
-        questions.receive(results.began_at + DNS_WAIT_S, lambda: _SILENT in results.resolvers.values())
+        questions.receive(results.began_at + DNS_WAIT_S, lambda: SILENT in results.resolvers.values())
         questions.receive(results.began_at + OFFER_WAIT_S, lambda: any(not link.is_ipv6 for link in results.answers))
     return results
 
@@ -214,16 +216,39 @@ def _is_own_mac(mac: bytes) -> bool:
 # --- DNS ------------------------------------------------------------------------------------------
 
 
-def _ask_resolver(address: str, results: Results, questions: Questions) -> None:
+def _address_among_clients(wanted: Examination) -> IPv4Interface | None:
+    """Return the address from which this machine's packets take the same way as its clients'.
+
+    A mesh node has one if it is its clients' router, and its server interface has another address in their network.
+    """
+    server = get_interface(wanted.server_interface) if wanted.server_interface else None
+    if server is None or server.ipv4 is None or len(wanted.routers) != 1:
+        return None
+    name, router_text = wanted.routers[0]
+    router = ip_address(router_text)
+    clients = get_interface(name)
+    if clients is None or int(router) not in _addresses(clients):
+        return None
+    own = IPv4Interface(server.ipv4)
+    if router not in own.network or int(own.ip) in _addresses(clients):
+        return None
+    return own
+
+
+def _ask_resolver(address: str, own: IPv4Interface | None, results: Results, questions: Questions) -> None:
     parsed = ip_address(address)
     if is_unreachable(parsed):
         results.resolvers[address] = "is no address that clients can reach"
         return
     if parsed.is_link_local:  # it means something else on each link
         return
-    results.resolvers[address] = _SILENT
+    results.resolvers[address] = SILENT
+    source = ""
+    if own is not None and parsed.version == 4 and parsed not in own.network:
+        source = str(own.ip)
+        results.asked_as_client.add(address)
     try:
-        query = Query(parsed, OUTSIDE_NAME)
+        query = Query(parsed, OUTSIDE_NAME, source=source)
     except OSError:
         results.resolvers[address] = "has no route"
         return
