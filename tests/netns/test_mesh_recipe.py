@@ -24,8 +24,9 @@ def stack(isolated: None) -> ExitStack:
 
 
 def test_a_mesh_built_by_the_guide_keeps_its_devices_online(stack: ExitStack, tmp_path: Path) -> None:
+    releases.extract("0.11.0", tmp_path, (RECIPE,))
     with stack:
-        story.play(Village(stack, tmp_path))
+        story.play(Village(stack, tmp_path), release=tmp_path)
 
 
 @pytest.mark.repetition

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import socket
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from . import debian
@@ -13,6 +15,7 @@ _FILE_SERVER = "192.168.1.10"
 _LIAR = "192.168.1.53"
 _MODEM = "192.168.100.1"  # behind the home router
 _PUBLIC_HOME_HOST = "192.0.2.1"
+_PUBLIC_PEER = "203.0.113.9"
 _HOME_ROUTER_SERVICES = (
     "dnsmasq -k --conf-file=/dev/null --pid-file --port=0 --leasefile-ro --no-ping --enable-ra --ra-param=eth0,4 "
     "--dhcp-range=192.168.0.100,192.168.0.200 --dhcp-range=2001:db8:5::,ra-only"
@@ -31,11 +34,15 @@ def add_resolvconf(node: Node) -> None:
 
 def keep_homes_private(village: Village, uplink: Node, devices: list[Device]) -> None:
     step("Guests reach no host of a home, but for the one that its owner shares")
-    for address in (_FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST):
+    for address in (_FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST, _PUBLIC_PEER):
         village.cables.run(f"ip address add {address}/24 dev provider")
-    uplink.network.run("ip address add 192.0.2.2/24 dev eth0")
+    uplink.network.run(f"""
+        ip address add 203.0.113.10 peer {_PUBLIC_PEER} dev eth0  # as pppd does
+        ip address add 192.0.2.2/24 dev eth0 noprefixroute  # as dhcpcd does
+        ip route add 192.0.2.0/24 dev eth0 proto dhcp
+    """)
     eventually(lambda: not devices[0].reaches(_PUBLIC_HOME_HOST), "the filter for a newly attached network")
-    for address in (HOME_ROUTER, _FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST):
+    for address in (HOME_ROUTER, _FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST, _PUBLIC_PEER):
         assert uplink.network.reaches(address)
         assert not any(device.reaches(address) for device in devices), address
     uplink.change_setting(f"SHARED_NETWORKS={_FILE_SERVER}")
@@ -69,6 +76,30 @@ def pull_the_installation_cable(village: Village, node: Node, device: Device) ->
         village.cables.run(f"ip link set wan{node.number} down")
     eventually(partial(node.network.reaches, OUTSIDE), "the outside for the node itself")
     assert node.network.resolves_a_name(HOME_ROUTER)
+
+
+def name_a_home_resolver(uplink: Node, neighbour: Node, devices: dict[Node, Device]) -> None:
+    step("The operator names a home's resolver, and the check says whose devices cannot reach it")
+
+    def named_by_check() -> set[Node]:
+        findings = json.loads(uplink.operate("ddhcpctl check --json || true"))["findings"]
+        said = " ".join(each["text"] for each in findings if HOME_ROUTER in each["text"])
+        print(said)
+        return {node for node in devices if f"node{node.number}" in said}
+
+    def expect_failure_at(nodes: set[Node]) -> None:
+        with ThreadPoolExecutor() as pool:  # each failed lookup takes seconds
+            lookups = {node: pool.submit(device.resolves_a_name, HOME_ROUTER) for node, device in devices.items()}
+            eventually(lambda: named_by_check() == nodes, "a check that agrees with the devices")
+        assert {node for node, lookup in lookups.items() if not lookup.result()} == nodes
+
+    uplink.operate(f"ddhcpctl config set dns-servers={COMMON_ADDRESS},{HOME_ROUTER}")
+    expect_failure_at(set(devices))
+    neighbour.change_setting(f"SHARED_NETWORKS={HOME_ROUTER}")
+    expect_failure_at(set(devices) - {neighbour})
+    uplink.change_setting(f"SHARED_NETWORKS={HOME_ROUTER}")
+    expect_failure_at(set())
+    uplink.operate("ddhcpctl config set dns-servers=this-server")
 
 
 def plug_in_a_home_router(village: Village, node: Node, other_node: Node) -> None:

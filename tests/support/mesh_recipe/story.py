@@ -6,11 +6,12 @@ import http.client
 import json
 import re
 from contextlib import closing
+from pathlib import Path
 
 from support.machine import run
 from support.mesh_guide import block
 
-from . import households
+from . import households, vpn
 from .on_bridge import BridgedNode
 from .steps import expect_alive, expect_answers_to_probes, expect_online, offer_uplink, recovery, set_up_ddhcp, wire
 from .village import OUTSIDE, PATIENCE_S, Device, Node, Village, eventually, step
@@ -18,11 +19,12 @@ from .village import OUTSIDE, PATIENCE_S, Device, Node, Village, eventually, ste
 _TYPO = "echo UPLINK=Yes >>/etc/default/mesh-node"
 
 
-def play(village: Village) -> None:
+def play(village: Village, release: Path) -> None:
+    """``release``: the files of 0.11, with which one node begins."""
     uplink, middle, far = nodes = [BridgedNode(village, number, has_line=True) for number in (2, 3, 4)]
     households.add_resolvconf(uplink)
     for node in nodes:
-        wire(node)
+        wire(node, release=release if node is far else None)
     printed = set_up_ddhcp(nodes)
 
     step("Debian's firewall deletes all rules when it starts, reloads or stops")
@@ -39,9 +41,12 @@ def play(village: Village) -> None:
         assert f"http://{node.address}:" in printed[node]
     expect_answers_to_probes(devices[0], far)
     uplink.operate("ddhcpctl check")  # it fails on any finding
+    vpn.upgrade_beside_a_vpn(village, uplink, far, devices[2])
+    vpn.start_on_the_active_uplink(village, uplink, devices)
     households.keep_homes_private(village, uplink, devices)
     households.ask_only_the_uplink(village, uplink, far, devices[2])
     households.pull_the_installation_cable(village, far, devices[2])
+    households.name_a_home_resolver(uplink, middle, dict(zip(nodes, devices, strict=True)))
     households.plug_in_a_home_router(village, middle, uplink)
     households.narrow_the_line(village, uplink, devices[1])
 
@@ -61,6 +66,7 @@ def play(village: Village) -> None:
     expect_alive(connection)
 
     offer_uplink(middle)
+    vpn.start_on_a_standby(village, uplink, middle, devices[1])
     step("A typo stays in the standby's settings, through a restart of its firewall, a takeover and a boot")
     assert "yes or no" in middle.run(f"{_TYPO}; ! mesh-node")
     _expect_no_stray_frames(village)

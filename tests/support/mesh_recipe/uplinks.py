@@ -2,35 +2,15 @@
 
 from __future__ import annotations
 
-import select
-import socket
 from functools import partial
 from pathlib import Path
 
 from .on_bridge import BridgedNode
 from .steps import await_test, expect_alive, expect_online, offer_uplink, recovery, set_up_ddhcp, upgrade, wire
-from .village import COMMON_ADDRESS, OUTSIDE, TEST_HOST, Device, Node, Village, eventually, step
+from .village import COMMON_ADDRESS, OUTSIDE, TEST_HOST, Call, Device, Node, Village, eventually, step
 
 _LAST_ADDRESS = "10.0.255.254"  # an existing mesh may use any address of its network
 _ELECTION_S = 25  # longer than a standby waits before it takes over
-
-
-class _Call:
-    """A device's flow of UDP that never changes its ports, as with a VPN or a telephone."""
-
-    def __init__(self, village: Village, device: Device) -> None:
-        with village.cables.entered():
-            self._far = village.stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-        with device.entered():
-            self._near = village.stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-        self._far.bind((OUTSIDE, 0))
-
-    def leaves_by(self, node: Node) -> bool:
-        self._near.sendto(b"?", self._far.getsockname())
-        senders = []
-        while select.select([self._far], [], [], 0.5)[0]:
-            senders.append(self._far.recvfrom(1)[1][0])
-        return senders == [node.line_address]
 
 
 def play(village: Village, release: Path) -> None:
@@ -49,11 +29,11 @@ def play(village: Village, release: Path) -> None:
         _expect_no_interruption(phone)
         expect_alive(connection)
         phone.run(f"ping -n -c 1 -w 10 -I {_LAST_ADDRESS} {OUTSIDE}")
-    calls = [_Call(village, device) for device in devices]
+    calls = [Call(village, device) for device in devices]
 
     def expect_uplinks(*uplinks: Node) -> None:
-        pairs = list(zip(calls, uplinks, strict=True))
-        eventually(lambda: sum(call.leaves_by(node) for call, node in pairs) == len(pairs), "the change of uplink")
+        pairs = [(call, node.line_address) for call, node in zip(calls, uplinks, strict=True)]
+        eventually(lambda: sum(call.comes_from(line) for call, line in pairs) == len(pairs), "the change of uplink")
         expect_online([phone])
 
     step("The only uplink's test hosts are silent")

@@ -7,6 +7,7 @@ It also stands for the homes' router on the bridge ``provider``, and for the Int
 from __future__ import annotations
 
 import re
+import select
 import shlex
 import signal
 import socket
@@ -49,7 +50,7 @@ _CLIENT_SCRIPT = """#!/bin/sh
 case $1 in
 bound | renew) ip address replace "$ip/$mask" dev eth0
     ip route replace default via "$router"
-    echo "$ip $dns" >>"$0.leases" ;;
+    echo "$ip ${dns%% *}" >>"$0.leases" ;;
 deconfig) ip -4 address flush dev eth0 ;;
 esac
 """
@@ -132,6 +133,24 @@ class Village:
             far, _ = server.accept()
         far.settimeout(PATIENCE_S)
         return self.stack.enter_context(near), self.stack.enter_context(far)
+
+
+class Call:
+    """A flow of UDP to the outside that never changes its ports, as with a VPN or a telephone."""
+
+    def __init__(self, village: Village, caller: Namespace) -> None:
+        with village.cables.entered():
+            self._far = village.stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        with caller.entered():
+            self._near = village.stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        self._far.bind((OUTSIDE, 0))
+
+    def comes_from(self, address: str) -> bool:
+        self._near.sendto(b"?", self._far.getsockname())
+        senders = []
+        while select.select([self._far], [], [], 0.5)[0]:
+            senders.append(self._far.recvfrom(1)[1][0])
+        return senders == [address]
 
 
 class Node(ABC):
@@ -234,7 +253,7 @@ class Device(Namespace):
         self.roam(at)
 
     def leases(self) -> list[list[str]]:
-        """Return the address and the DNS server of each ACK so far."""
+        """Return the address and the first DNS server of each ACK so far."""
         return [line.split() for line in self._leases.read_text().splitlines()]
 
     def roam(self, to: Node) -> None:
