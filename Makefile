@@ -39,6 +39,7 @@ GOALS_FOR_ALL := test-newest $(call for_repetitions,test-slow test-packages)
 NEEDS_ALL := $(filter $(GOALS_FOR_ALL),$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
 COMPILE_FOR ?= $(if $(NEEDS_ALL),all,own)
 SOURCES := $(shell find src/ddhcp -name '*.py')
+SHIPPED_SCRIPTS = tools/launch $(shell grep -rlE '^.(!/bin/sh| shellcheck shell=)' packaging)
 
 # tools/unpack puts the programs that tests and builds need here. Nothing is installed on the host.
 export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
@@ -231,6 +232,8 @@ format: venv-dev ## format the code
 lint: venv-dev ## check format and style
 	@$(BIN)/ruff format --check .
 	@$(BIN)/ruff check .
+	@tools/as-owner tools/unpack lint
+	@shellcheck --external-sources --source-path=SCRIPTDIR $(SHIPPED_SCRIPTS)
 
 types: venv-dev ## check types
 	@$(BIN)/mypy

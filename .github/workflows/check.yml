@@ -1,4 +1,4 @@
-# Runs the quick checks for every change. Each week and for a tag, runs every test and keeps the tested packages.
+# Runs .ci/run for every change. Each week and for a tag, runs every test and keeps the tested packages.
 name: Check
 
 on:
@@ -39,16 +39,15 @@ jobs:
       - name: Compare the tag with the version
         if: github.ref_type == 'tag'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
-      - run: make lint types site sim
+      - run: make sim
       - name: Allow user namespaces, which the runner's Ubuntu restricts
         run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-      - if: env.IS_FULL_RUN != 'true'
-        run: tools/as-user make demo test
-      - if: env.IS_FULL_RUN == 'true'
-        uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - if: env.IS_FULL_RUN != 'true'
+        run: .ci/run
       - if: env.IS_FULL_RUN == 'true'
         run: make test-all
       - if: env.IS_FULL_RUN == 'true'
