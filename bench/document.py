@@ -123,10 +123,11 @@ def _written_renewals(results: Results) -> str:
 
 def _bursts(results: Results) -> str:
     def row(each: Scenario) -> list[str]:
-        figures = (("burst", "slowest_ms"), ("ramp", "per_s"))
-        return [each.title, *(" / ".join(_both(results, each, *path)) for path in figures)]
+        # Kea's burst is timed in only one round, and varies a hundredfold between benchmarks.
+        slowest_ms = _median(results, f"{each.name} {DDHCP}", "burst", "slowest_ms")
+        return [each.title, slowest_ms, " / ".join(_both(results, each, "ramp", "per_s"))]
 
-    heads = ["ddhcp / Kea", "slowest of 200 at once, ms", "ramp-up: new clients /s"]
+    heads = ["", "ddhcp's slowest of 200 at once, ms", "ramp-up: new clients /s, ddhcp / Kea"]
     return table(heads, map(row, _FULL))
 
 
@@ -296,27 +297,24 @@ def _details(results: Results) -> str:
     return table(["case", "result"], rows.items())
 
 
-def _new_client_ratios(results: Results, *, is_faster: bool) -> str:
-    """List the set-ups in which ddhcp serves more new clients than Kea in all rounds, or fewer by the median."""
-    titles = {PAIR.name: "as a pair", SINGLE.name: "as one server", IPV6.name: "as one DHCPv6 server"}
-    found = {title: _ratio(results, SCENARIOS[name], "acquire") for name, title in titles.items()}
-    cases = [
-        f"{title} ({_times(x.median)} times{_doubt(x)})"
-        for title, x in found.items()
-        if x and (x.low > 1 if is_faster else x.median < 1)
-    ]
-    return " and ".join(cases) or "nowhere"
+def _beside_kea(results: Results, scenario: Scenario, program: str = DDHCP) -> str:
+    """Compare the rates of new clients. A second decimal would differ from one benchmark to the next."""
+    found = _ratio(results, scenario, "acquire", program)
+    if found is None:
+        return NOT_MEASURED
+    times = f"{found.median:.1f} times"
+    return f"about as fast as Kea ({times})" if _doubt(found) else f"{times} as fast as Kea"
 
 
 def _headlines(results: Results) -> str:
-    """Return the README's two sentences on speed: where ddhcp leads Kea, and where it trails."""
+    """Return the README's sentences on speed."""
     machine = results["machine"]
-    pure = _ratio(results, SINGLE, "acquire", PURE)
     return paragraph(
-        f"In [new clients a second](docs/explanation/performance.md), {build_name(machine)} leads Kea {machine['kea']} "
-        f"{_new_client_ratios(results, is_faster=True)}, although only ddhcp probes addresses and syncs each lease. "
-        f"It trails {_new_client_ratios(results, is_faster=False)}, and one server of the pure build has "
-        f"{_times(pure.median) if pure else NOT_MEASURED} times Kea's rate."
+        f"The [benchmark](docs/explanation/performance.md) counts new clients a second for {build_name(machine)} "
+        f"and Kea {machine['kea']}. Only ddhcp probes addresses and syncs each lease. "
+        f"A pair is {_beside_kea(results, PAIR)}, and one server is {_beside_kea(results, SINGLE)}. "
+        f"One DHCPv6 server is {_beside_kea(results, IPV6)}, "
+        f"and one server of the pure build is {_beside_kea(results, SINGLE, PURE)}."
     )
 
 

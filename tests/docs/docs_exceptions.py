@@ -48,7 +48,7 @@ NOT_RUN = {
     "make deb": "built before the tests; tests/packaging installs the result",
     "make deb COMPILE_FOR=all": CI_BEFORE,
     "make wheel": "built before the tests; tests/packaging installs the result",
-    "make demo": "tests/testbed/test_demo.py checks each step",
+    "./network-test demo": "tests/testbed/test_demo.py checks each step",
     "make docs": "tests/test_documents.py checks that the generated pages are current",
     "make bench": f"{TOO_SLOW}tests/bench",
     "make performance": "it rewrites a page from benchmark results; tests/bench/test_document.py",
