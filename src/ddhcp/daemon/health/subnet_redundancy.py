@@ -179,7 +179,7 @@ def _cause(server: Server, subnet: SubnetReach) -> str:
     name = server.name
     port, client_port = (547, 546) if subnet.is_ipv6 else (67, 68)
     if server.state == ABSENT:
-        return f"{name} is stopped or unreachable; start it, or repair the server link."
+        return f"{name} is missing; start it, or repair the server link."
     if server.state == NOT_SERVING:
         return (
             f"{name} has no client interface there: give it an address in that network, on an interface that "
