@@ -537,6 +537,12 @@ class Decision6(DecisionFields, Client6):
     address: Leased6 | None
 
 
+class GivenOptions(TypedDict):
+    routers: list[str]
+    dns_servers: list[str]
+    unless_in: Annotated[list[str], "Classes with other values, whose members a lease does not reveal"]
+
+
 class LocalExplanation(TypedDict):
     because: Annotated[list[str], "Human-readable sentences"]
     decisions: Annotated[list[Decision], "Recent decisions, oldest first"]
@@ -548,6 +554,7 @@ class LocalExplanation(TypedDict):
     mac: NotRequired[Annotated[str, "The subject, if it is a device with a MAC address"]]
     duid: NotRequired[Annotated[str, "The subject, if it is a DHCPv6 client"]]
     dns_name: NotRequired[Annotated[str, "The name that this server publishes for the address"]]
+    options: NotRequired[Annotated[GivenOptions, "What this server gives to the holder of the IPv4 address"]]
     in_pool: NotRequired[bool]
     reserved: NotRequired[Annotated[bool, "Whether the address is never leased"]]
     decision: NotRequired[Annotated[Decision | None, "The device's last decision"]]
@@ -611,6 +618,11 @@ class Refusal(TypedDict):
     why: str
     heard_ago_s: Count
     free_address: NotRequired[Annotated[str, "An address to reserve for it, if only this device was asked about"]]
+
+
+class LatestLeases(TypedDict):
+    leases: AnyLeases
+    moved: Annotated[list[str], "The addresses of those leases that are older than their device's stay at its server"]
 
 
 class Refused(TypedDict):

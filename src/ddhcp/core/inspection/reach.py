@@ -84,6 +84,11 @@ class ReachInspection(Component):
         """Whether this node has a failover partner, running or not."""
         return bool(self._peers.partners)
 
+    @property
+    def partners(self) -> list[NodeIdentity]:
+        """This node's failover partners, running or not."""
+        return list(self._peers.partners)
+
     def serving(self, key: Address) -> list[NodeIdentity]:
         """Return the peers that serve the subnet of an address or slot, but for those that have left or are retired."""
         retired = self._peers.retired

@@ -8,11 +8,14 @@ addresses "here" are usually fewer than those in the whole swarm.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass
 
+from ...dhcp import Message
 from ...dhcp import constants as c
 from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNumber
 from ..address_set import Span, merge_spans
+from ..clients.subnets.client_policy import ClientPolicy
 from ..clients.subnets.network_options import addresses_in
 from ..compat.capabilities import plan_differs
 from ..policy import Network
@@ -74,6 +77,16 @@ class SubnetInspection(Component):
             return {plan.network_of(scope): leases.free_in_scope(scope)} if plan.size_of(scope) else {}
         served = [subnet for subnet in sorted(self._policies.subnets.served()) if self._has_ranges(subnet)]
         return {plan.network_of(subnet): sum(map(leases.free_in_scope, plan.scopes_of(subnet))) for subnet in served}
+
+    def policy_for_renewal(self, request: Message, relay_options: Mapping[int, bytes]) -> ClientPolicy | None:
+        """Return the settings for the client at the request's ``ciaddr``; None if its subnet is not served here."""
+        policies = self._policies
+        network = self._leases.plan.network_at(Address(request.ciaddr))
+        if network is None or network not in policies.subnets.served() or not policies.links:
+            return None
+        attached = [name for name, networks in policies.subnets.on_links.items() if network in networks]
+        link = policies.links[next(iter(attached or policies.links))]  # any link for a relayed subnet
+        return policies.resolve_in((network,), request, link, relay_options)
 
     def has_ranges_beside(self, address: Address) -> bool:
         """Return whether the subnet of an IPv4 address has dynamic addresses."""

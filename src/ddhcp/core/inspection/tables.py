@@ -50,6 +50,7 @@ from .waits import WaitInspection
 MAX_INTRODUCED = 64  # names of nodes that were never heard; the oldest is forgotten
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
+FIRST_GRANT_S = 2.0  # by which rounding and transit can separate the start of a lease from the news of its place
 RUNNING_PERIODS = 3  # intervals between announcements, for which a silent peer is still taken to run
 MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
 MAX_NAMESAKES = 32  # among more nodes of one name, only partners are compared, which keeps a listing linear
@@ -372,6 +373,14 @@ class Inspection(Component):
         since = max(lease.moved_at, LONG_AGO if lease.since is None else lease.since)
         placed_at = lease.placed_at
         return Sighting(lease.place, since if since > LONG_AGO else None, placed_at if placed_at > LONG_AGO else None)
+
+    def has_moved(self, address: Address) -> bool:
+        """Return whether the client of ``address`` already had its lease when it came to its present node."""
+        lease = self._leases.at(address)
+        if lease is None:
+            return False
+        began_at = LONG_AGO if lease.since is None else lease.since
+        return lease.moved_at > began_at + FIRST_GRANT_S
 
     def locates(self, seen: Sighting) -> bool:
         """Return whether a sighting says where a client is. Outside a mesh, any server with its lease serves it."""

@@ -42,6 +42,16 @@ class LeaseList:
         """Convert one of this node's own leases to an API row."""
         return self._rows([lease], is_replica=False)[0]
 
+    def placed_row(self, lease: StoredLease) -> replies.AnyLease:
+        """Convert an own lease or a replica to an API row that says where its client was last seen."""
+        row = self.row(lease)
+        if self._node.inspect.lease(lease.address) is None:
+            (replica,) = self._rows([lease], is_replica=True)
+            row["lessor"] = replica["lessor"]
+            row["lessor_name"] = replica["lessor_name"]
+        row["label"] = self._label_of(row)
+        return row
+
     def _rows(self, leases: list[StoredLease], *, is_replica: bool) -> list[replies.AnyLease]:
         inspect = self._node.inspect
         pool = self._pool
