@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import json
 import math
+import re
 import socket
 import subprocess
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from scapy.layers.inet import UDP
 from scapy.layers.inet6 import IPv6
 from scapy.layers.l2 import Ether
@@ -25,11 +27,16 @@ from ddhcp.testbed import layout
 from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.hosts import Switch
+from support.setup_site import FIRST, SECOND, switch
 from support.testbed.mesh import Mesh
+
+__all__ = ["switch"]  # fixtures
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
+GUIDE = PACKAGING.parent / "docs/how-to/metrics.md"
 TIMEOUT_S = 60
 INTERVAL = "500ms"  # for scrapes and rule evaluation
 
@@ -37,12 +44,12 @@ INTERVAL = "500ms"  # for scrapes and rule evaluation
 class Prometheus:
     """A Prometheus server that scrapes ``targets`` as job "ddhcp" and evaluates ``rules``."""
 
-    def __init__(self, directory: Path, targets: list[str], rules: list[Path]) -> None:
+    def __init__(self, directory: Path, targets: list[str], rules: list[Path], **job: object) -> None:
         directory.mkdir()
         settings = {
             "global": {"scrape_interval": INTERVAL, "scrape_timeout": INTERVAL, "evaluation_interval": INTERVAL},
             "rule_files": [str(path) for path in rules],
-            "scrape_configs": [{"job_name": "ddhcp", "static_configs": [{"targets": targets}]}],
+            "scrape_configs": [{**job, "job_name": "ddhcp", "static_configs": [{"targets": targets}]}],
         }
         (directory / "prometheus.yml").write_text(json.dumps(settings))  # which is YAML as well
         with socket.create_server(("127.0.0.1", 0)) as free:
@@ -162,3 +169,28 @@ def test_the_dashboard_has_data_and_an_alert_fires(watched: tuple[Mesh, Promethe
     mesh.nodes[1].process.kill()
     wait_until(lambda: prometheus.alerts("ddhcp")["DdhcpDown"] == "pending", TIMEOUT_S, "the alert to be pending")
     wait_until(lambda: prometheus.alerts("hasty")["DdhcpDown"] == "firing", TIMEOUT_S, "the alert to fire")
+
+
+@pytest.mark.repetition
+def test_the_guides_monitors_reach_a_pair_with_tls(switch: Switch, tmp_path: Path) -> None:
+    first = switch.host("attic", FIRST)
+    second = switch.host("cellar", SECOND)
+    printed = first.json("ddhcp init --tls")
+    second.run(printed["join_command"])
+    certificates = tmp_path / "ddhcp.crt"
+    certificates.write_text("".join(host.run("cat /etc/ddhcp/lan.crt").stdout for host in (first, second)))
+    (tmp_path / "ddhcp.token").write_text(printed["dashboard"].partition("#token=")[2])
+
+    guide = GUIDE.read_text().replace("/etc/prometheus", str(tmp_path))
+    plain, added = re.findall(r"^```yaml.*?\n(.*?)^```", guide, re.MULTILINE | re.DOTALL)
+    (job,) = yaml.safe_load(plain.replace("job_name: ddhcp\n", f"job_name: ddhcp\n{added}"))["scrape_configs"]
+    with closing(Prometheus(tmp_path / "prometheus", [f"{FIRST}:8067", f"{SECOND}:8067"], [], **job)) as prometheus:
+        wait_until(lambda: prometheus.values("ddhcp_info") == [1, 1], TIMEOUT_S, "both servers to be scraped")
+
+    (curl,) = re.findall(r"`(curl --fail --cacert .*?)`", guide)
+
+    def is_redundant(address: str) -> bool:
+        words = [word.replace("ADDRESS", address).replace("FILE", str(certificates)) for word in curl.split()]
+        return subprocess.run([*words, "--noproxy", "*"], check=False).returncode == 0
+
+    wait_until(lambda: is_redundant(FIRST) and is_redundant(SECOND), TIMEOUT_S, "the uptime monitor", 0.5)

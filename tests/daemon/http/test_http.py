@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import gc
 import http.client
 import json
 import logging
@@ -15,6 +16,7 @@ import socket
 import ssl
 import threading
 import time
+from asyncio.sslproto import SSLProtocol
 from collections.abc import Callable, Iterator
 from email.utils import parsedate_to_datetime
 from pathlib import Path
@@ -26,7 +28,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.daemon.http import service, uvicorn_runner
+from ddhcp.daemon.http import acceptor, service, uvicorn_runner
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.connection import HEADER_TIMEOUT_S, Connection
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
@@ -38,9 +40,11 @@ from ddhcp.daemon.http.service import HttpServer
 from ddhcp.daemon.http.tls import server_context
 from ddhcp.daemon.http.tokens import read_tokens
 from ddhcp.daemon.http.watched_files import Watched
+from ddhcp.daemon.process import memory
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
 from ddhcp.swarm import SwarmCodec
+from ddhcp.testbed.waiting import wait_until
 from support.bridged import BridgedNode
 from support.certificates import make_certificate
 
@@ -646,3 +650,43 @@ def test_https_survives_bad_clients_and_a_renewal_of_its_certificate(serve: Serv
     make_certificate(tmp_path)
     assert get("/healthz") == {"status": "ok"}
     assert [event["event"] for event in get("/api/v1/events")["events"]] == ["http-serving"]
+
+
+@pytest.mark.slow
+def test_failed_tls_connections_do_not_pile_up(serve: Serve, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    files = make_certificate(tmp_path)
+    server = serve(access=Access(WRITERS, tls=Watched(lambda: server_context(*files), files)))
+    wary = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    garbage = memory.Garbage()
+    monkeypatch.setattr(acceptor, "GARBAGE", garbage)
+    gc.collect()
+    memory._trim()  # buffers that fill the gaps of earlier tests would not count as growth
+    garbage.watch()
+    gc.disable()  # an idle daemon hardly ever reaches its collector's thresholds
+    try:
+        for _ in range(300):
+            socket.create_connection(server.address, timeout=TIMEOUT_S).close()
+            exchange(server, b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            with pytest.raises(ssl.SSLCertVerificationError):
+                wary.wrap_socket(socket.create_connection(server.address, TIMEOUT_S), server_hostname="test")
+        left = sum(type(each) is SSLProtocol for each in gc.get_objects())
+    finally:
+        gc.enable()
+    assert left * (SSLProtocol.max_size + 50_000) < 50e6  # asyncio's buffer, and OpenSSL's state
+
+
+def test_no_timer_keeps_a_connection_that_was_reset(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    timers: queue.Queue[object] = queue.Queue()
+    connection_lost = Connection.connection_lost
+
+    def note_timer(connection: Connection, error: Exception | None) -> None:
+        connection_lost(connection, error)
+        timers.put(connection.timeout_keep_alive_task)
+
+    monkeypatch.setattr(Connection, "connection_lost", note_timer)
+    with socket.create_connection(serve().address, timeout=TIMEOUT_S) as hasty:
+        hasty.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        wait_until(
+            lambda: b"}" in hasty.recv(4096, socket.MSG_PEEK), TIMEOUT_S, "the answer"
+        )  # unread, so close resets
+    assert timers.get(timeout=TIMEOUT_S) is None

@@ -151,11 +151,16 @@ def no_automatic_collection():
     gc.enable()
 
 
-def test_a_young_cycle_is_collected_without_a_look_at_old_objects(no_automatic_collection):
+@pytest.mark.parametrize(
+    "make",
+    [lambda: b"x" * 2 * RECLAIM_AFTER_BYTES, lambda: [object() for _ in range(2 * YOUNG_OBJECTS)]],
+    ids=["large", "many"],
+)
+def test_a_young_cycle_is_collected_without_a_look_at_old_objects(no_automatic_collection, make):
     garbage, full_collections = Garbage(), gc.get_stats()[2]["collections"]
     garbage.watch()
     request = Deferred()
-    request.settle((request, [object() for _ in range(2 * YOUNG_OBJECTS)]))
+    request.settle((request, make()))
     left = weakref.ref(request)
     del request
     garbage.reclaim()

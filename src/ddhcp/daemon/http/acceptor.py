@@ -11,12 +11,14 @@ import asyncio
 import contextlib
 import errno
 import socket
+from asyncio.sslproto import SSLProtocol
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ...console.errors import StartError
 from ...settings.listen_address import ListenAddress
+from ..process.memory import GARBAGE
 from .connection_limits import ConnectionLimits, Evictable
 from .listeners import Listener, TcpListener, UnixListener, devices
 from .watched_files import Watched
@@ -29,6 +31,7 @@ ACCEPT_PAUSE_S = 0.02  # after a full batch, so that a connection flood leaves C
 EXHAUSTED_PAUSE_S = 1.0  # after running out of descriptors or memory
 REBIND_INTERVAL_S = 5.0
 TLS_TIMEOUT_S = 5.0  # for the handshake, and for the shutdown
+TLS_BUFFER_BYTES = 32 << 10  # about two records; asyncio's default is 256 KiB for each connection
 
 ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]  # takes the callback for a closed connection
 
@@ -68,6 +71,7 @@ class Acceptor:
         ``factory(on_close)`` creates a protocol; ``report`` logs errors.
         """
         self._loop = asyncio.get_running_loop()
+        SSLProtocol.max_size = TLS_BUFFER_BYTES
         self._factory = factory
         self._report = report
         for listener in self._listeners:
@@ -85,6 +89,7 @@ class Acceptor:
     def _accept(self, listener: Listener) -> None:
         """Accept one batch of connections. Unless that empties the backlog, pause before the next batch."""
         assert self._loop is not None
+        GARBAGE.reclaim()  # a connection that ends in an error leaves a cycle, which holds its buffers
         pause_s = ACCEPT_PAUSE_S
         for _ in range(ACCEPT_BATCH):
             try:

@@ -52,6 +52,7 @@ class Connection(H11Protocol, Evictable):
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+        self._unset_keepalive_if_required()  # after an error, uvicorn's timer would hold the buffers for seconds
         self._on_close(self)
         super().connection_lost(exc)
 

@@ -20,6 +20,8 @@ RECLAIM_AFTER_BYTES = 32 << 20
 RECLAIM_AFTER_OBJECTS = 400_000
 # After this many new objects only the young generations are collected, which takes a fraction of the time.
 YOUNG_OBJECTS = 100_000
+# The same after this growth, since a few objects can hold large buffers.
+YOUNG_BYTES = 8 << 20
 
 
 def settle_heap() -> None:
@@ -45,11 +47,13 @@ class Garbage:
         self._least_bytes: int | None = None  # the lowest resident size since the last full collection
         self._objects = 0  # the number of objects after that collection
         self._least_objects = 0  # the lowest number since the last collection of young objects
+        self._least_young_bytes = 0  # the lowest resident size since that collection
         self._lock = threading.Lock()  # without it, threads that start together would each collect
 
     def watch(self) -> None:
         """Measure growth from the present size."""
         self._least_bytes = _resident_bytes()
+        self._least_young_bytes = self._least_bytes
         self._objects = sys.getallocatedblocks()
         self._least_objects = self._objects
 
@@ -65,11 +69,14 @@ class Garbage:
         if self._least_bytes is None:  # the daemon is still starting
             return
         objects = sys.getallocatedblocks()
-        if objects - self._least_objects > YOUNG_OBJECTS:
+        resident = _resident_bytes()
+        if objects - self._least_objects > YOUNG_OBJECTS or resident - self._least_young_bytes > YOUNG_BYTES:
             gc.collect(1)
+            _trim()
+            self._least_young_bytes = resident = _resident_bytes()
             self._least_objects = objects = sys.getallocatedblocks()
         self._least_objects = min(self._least_objects, objects)
-        resident = _resident_bytes()
+        self._least_young_bytes = min(self._least_young_bytes, resident)
         self._least_bytes = min(self._least_bytes, resident)
         new_objects = objects - self._objects
         if resident - self._least_bytes > RECLAIM_AFTER_BYTES or new_objects > RECLAIM_AFTER_OBJECTS:
