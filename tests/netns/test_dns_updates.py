@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
 from ipaddress import ip_address
+from pathlib import Path
 
 import pytest
 
@@ -23,6 +25,8 @@ from ddhcp.dhcp import FqdnPolicy
 from support.name_servers import ZONES, NameServer
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+GUIDE = Path(__file__).parents[2] / "docs/how-to/names.md"
 
 
 @pytest.fixture(scope="module", params=["bind", "knot"])
@@ -70,6 +74,23 @@ def test_a_taken_name_is_neither_replaced_nor_removed(server: NameServer, update
     assert server.dig("-x", "10.0.0.3") == []
     updates.remove(second)
     assert server.dig(second.fqdn) == before != []
+
+
+def test_the_guides_remedy_frees_a_name_that_was_left_behind(server: NameServer, updates: DnsUpdates) -> None:
+    departed = client("left", 41)
+    updates.add(departed)
+    updates.add(departed._replace(address=int(ip_address("2001:db8::41"))), sibling=departed)
+    waiting = client("left", 42)
+    with pytest.raises(Conflict):
+        updates.add(waiting)
+    (typed,) = re.findall(r"^server 127.*?^send\n", GUIDE.read_text(), re.MULTILINE | re.DOTALL)
+    first_line = server.key_file.read_text().splitlines()[0]
+    key = ["-y", first_line.removeprefix("# ")] if first_line.startswith("#") else ["-k", str(server.key_file)]
+    subprocess.run(["nsupdate", *key], input=typed.replace("NAME", "left"), text=True, check=True)
+    updates.add(waiting)
+    assert server.dig(waiting.fqdn) == ["10.0.0.42"]
+    updates.add(client("heir", 43)._replace(address=departed.address))
+    assert server.dig("-x", "10.0.0.41") == ["heir.home.example."]
 
 
 def test_static_records_of_the_clients_own_address_stay(server: NameServer, updates: DnsUpdates) -> None:
