@@ -189,3 +189,15 @@ def test_one_subnet_moves_and_dnsmasq_keeps_the_other(switch: Switch, first: Hos
         assert (moved.address, kept.address) == before
         assert not any(map(has_lost_lease, (moved, kept)))
         assert list(first.json("ddhcpctl status")["client_interfaces"]) == ["eth0"]
+
+
+@pytest.mark.repetition
+@pytest.mark.parametrize("leases", [None, "", "1000000000 02:00:5e:10:00:01 192.168.1.60 tv *\n"])
+def test_only_a_lease_file_that_was_not_read_is_asked_for(switch: Switch, leases: str | None) -> None:
+    host = switch.host("attic", FIRST)
+    host.write("/run/dnsmasq.conf", "dhcp-range=192.168.1.50,192.168.1.99\ndhcp-leasefile=/run/old.leases\n")
+    if leases is not None:
+        host.write("/run/old.leases", leases)
+    printed = " ".join(host.run("ddhcp init --from /run/dnsmasq.conf --yes").stderr.split())
+    assert "no active leases" in printed
+    assert ("Name the lease file" in printed) == (leases is None)

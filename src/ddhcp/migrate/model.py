@@ -275,6 +275,7 @@ class ImportModel:
     ddns: Ddns = field(default_factory=Ddns)
     leases: dict[IPv4Address, Lease] = field(default_factory=dict)
     lease_file: str = ""
+    read_lease_files: list[str] = field(default_factory=list)
     dhcp6: Dhcp6 = field(default_factory=Dhcp6)
     notes: dict[Note, None] = field(default_factory=dict)  # an ordered set
     more_notes: int = 0

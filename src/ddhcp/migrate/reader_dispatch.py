@@ -126,7 +126,10 @@ class _Readers:
                 before = dict(self._model.leases), dict(self._model.dhcp6.leases)
                 self._read_leases(kind, text, path)
                 adds_nothing = (self._model.leases, self._model.dhcp6.leases) == before
-                if is_named and adds_nothing and path.suffix != ".conf":
+                is_lease_file = is_named and path.suffix != ".conf"  # any empty file looks like one
+                if is_lease_file:
+                    self._model.read_lease_files.append(name)
+                if is_lease_file and adds_nothing:
                     cause = "the file adds no leases; if the old server has clients, find the file that it writes"
                     self._model.note(Location(name), "", cause, Severity.SERVICE)
 

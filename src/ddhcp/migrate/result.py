@@ -63,6 +63,7 @@ class Result:
             "further_interfaces": self.server.further,
             "next_steps": [{"text": step, "lines": lines} for step, lines in model.next_steps.items()],
             "other_services": sorted(model.other_services),
+            "read_lease_files": model.read_lease_files,
             "unread_lease_files": self._unread_lease_files(),
             "report": list(summary(model, all_locations=False)),
             "capture": self.comparison and asdict(self.comparison) | {"report": list(text.lines(self.comparison))},

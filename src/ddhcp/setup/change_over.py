@@ -226,7 +226,9 @@ class ChangeOver:
         instance.check()
         if (listen := load(instance.config)[schema.HTTP_LISTEN]) is not None:
             Acceptor(parse_listen(listen)).close()  # fails now if the dashboard's port is taken
-        if not expected:
+        if not expected and self._files.has_lease_file:
+            dialogue.warn("read the lease file, but found no active leases to take over.")
+        elif not expected:
             dialogue.warn("found no active leases, so devices may change their addresses. Name the lease file too.")
         if skipped := self.result["skipped_leases"]:
             dialogue.warn(f"leaving out {counted(skipped, 'lease')} outside the configured subnets.")

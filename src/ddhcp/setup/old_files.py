@@ -46,7 +46,8 @@ class OldFiles:
 
     The operator may also name a file that ``ddhcp-import`` has ``converted`` before, perhaps with edits. That file is
     then used in place of a new conversion, and ``left_out`` lists the old server's subnets in which that file leases
-    nothing. ``is_elsewhere``: the old server is another machine.
+    nothing. ``is_elsewhere``: the old server is another machine. ``has_lease_file``: the last import of leases has
+    read such a file, even if no lease in it runs.
     """
 
     def __init__(self, options: argparse.Namespace, instance: Instance) -> None:
@@ -64,6 +65,7 @@ class OldFiles:
         self.paths = [each for each in paths if each != self.converted]
         self.left_out: list[str] = []
         self.is_elsewhere = bool(options.address)
+        self.has_lease_file = False
         if self.converted is not None:
             load(self.converted)  # fails early, with a clear message, if the file is no valid configuration
         if not self.paths:
@@ -104,6 +106,7 @@ class OldFiles:
             return 0, 0, 0
         result = self._import("--keep-config", f"--output={configuration}")
         counts = [each for each in (result["leases"], result["leases6"]) if each]
+        self.has_lease_file = bool(counts or result["read_lease_files"])
         running = sum(each["running"] for each in counts)
         return running, sum(each["elsewhere"] for each in counts), result["forgotten_clients"]
 
