@@ -135,6 +135,7 @@ class ClassicHost(Host):
         self._timer = Timer(engine, self._on_timer)
         self._memory = _Memory(random.Random(0))
         self._unleasable = {pool.prefix, pool.prefix + 1, pool.broadcast}
+        self._blocks_of_unleasable = [pool.index_of(Address(address)) for address in self._unleasable]
 
     # --- life cycle -------------------------------------------------------------------------------
 
@@ -274,7 +275,7 @@ class ClassicHost(Host):
         return spares
 
     def _unleasable_in(self, index: BlockIndex) -> int:
-        return sum(self._pool.index_of(Address(address)) == index for address in self._unleasable)
+        return self._blocks_of_unleasable.count(index)
 
     def _claim_more(self, spares: int) -> None:
         """Begin to inquire free blocks until, with the ``spares`` free addresses, they cover ``spare_leases``."""
@@ -393,7 +394,7 @@ class ClassicHost(Host):
         if pending is None:
             return
         if message.command == LEASEACK:
-            self._cache(pending.address, pending.request.chaddr)
+            self._record_lease(pending.address, pending.request.chaddr)
             self._answer(pending.request, c.ACK, pending.address)
         elif message.command == LEASENAK:
             self._answer(pending.request, c.NAK, 0)
@@ -416,8 +417,8 @@ class ClassicHost(Host):
         if self.can_send():
             self.unicast(answer, source)
 
-    def _cache(self, address: int, chaddr: bytes) -> None:
-        """Record a forwarded renewal in the lease table of a peer's block (ddhcpd quirk 5)."""
+    def _record_lease(self, address: int, chaddr: bytes) -> None:
+        """Record a lease in its block's table, even if the block is a peer's (ddhcpd quirk 5)."""
         block = self._block(self._pool.index_of(Address(address)))
         if block.leases is None:
             block.leases = {}
@@ -462,7 +463,7 @@ class ClassicHost(Host):
             return
 
     def _on_request(self, request: Message) -> None:
-        """Handle a REQUEST, ignoring the server identifier (ddhcpd quirk 11)."""
+        """Handle a REQUEST, ignoring the server identifier (ddhcpd quirk 11). A free own address needs no offer."""
         address = request.requested_address or request.ciaddr
         pool = self._pool
         if address not in pool:
@@ -471,11 +472,10 @@ class ClassicHost(Host):
         block = self._block(pool.index_of(Address(address)))
         if block.state == OURS:
             entry = (block.leases or {}).get(address - pool.first_address(block.index))
-            if entry is None or entry.chaddr != request.chaddr:
+            if entry is not None and entry.chaddr != request.chaddr:
                 self._answer(request, c.NAK, 0)
                 return
-            entry.is_leased = True
-            entry.until = self._now() + self.setup.lease_s + LEASE_GRACE_S
+            self._record_lease(address, request.chaddr)
             self._answer(request, c.ACK, address)
         elif block.state == CLAIMED:
             self._forward(request, block.owner, address)

@@ -80,7 +80,7 @@ class World:
         if faults is None:
             faults = setup.script
         if faults is None:
-            faults = draw_faults(setup, self.stream("faults"), self._classic)
+            faults = draw_faults(setup, self.stream("faults"), frozenset(self._classic))
         self.faults = list(faults)
         self.recorder = Recorder(self.engine, self.network, setup.window)
         self._by_chaddr: dict[bytes, Client] = {}
@@ -118,8 +118,8 @@ class World:
 
     # --- hosts and clients ------------------------------------------------------------------------
 
-    def _draw_classic(self) -> frozenset[int]:
-        return frozenset(self.stream("classic").sample(range(self.setup.nodes), self.setup.classic_count))
+    def _draw_classic(self) -> set[int]:
+        return set(self.stream("classic").sample(range(self.setup.nodes), self.setup.classic_count))
 
     def _draw_older(self) -> frozenset[int]:
         setup = self.setup
@@ -166,7 +166,7 @@ class World:
     @property
     def is_all_current(self) -> bool:
         """Whether no classic node and no older release has had a part in the run."""
-        return not self._classic and not self.older
+        return not self.setup.classic_count and not self.older
 
     def add_client(self, number: int, rng: random.Random, behaviour: Behaviour) -> Client:
         """Create a simulated client that is not yet connected."""
@@ -257,7 +257,7 @@ class World:
         self.addresses.bound(client.number, client.address, client.lease_ends_at, host, granter, client_state)
         self._refused_offers.acknowledged(client)
         self.service_reports.forget(client)
-        if not self._classic:
+        if not self.setup.classic_count:
             self.configurations.acknowledged(client)
         if client.waiting_since is not None:
             self.allocations += 1
@@ -364,6 +364,24 @@ class World:
             host.kill_at_commit = None
         if number not in self.gone:
             self._boot(host)
+
+    def exchange_daemon(self, number: int) -> None:
+        """Replace ddhcpd by ddhcp on a machine whose daemon has stopped, or the reverse. Its addresses stay."""
+        old = self.hosts[number]
+        setup = self.setup
+        new: Host
+        if old.is_classic:
+            rng = self.stream(f"node {number} at {self.now}")
+            new = DdhcpHost(number, self.engine, self.network, self.observer, self, setup, setup.node_config(), rng)
+        else:
+            new = ClassicHost(number, self.engine, self.network, self.observer, self, setup)
+        new.clock = old.clock
+        self._classic ^= {number}  # in place, since the checkers share this set
+        self.hosts[number] = new
+        self.network.attach(new)
+        for client in self.clients.values():
+            if client.host is old:
+                client.host = new
 
     def send_garbage(self, numbers: Sequence[int]) -> None:
         """Send random bytes or a truncated message to each of these nodes."""

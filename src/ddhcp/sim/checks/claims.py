@@ -20,7 +20,7 @@ class ClaimChecker:
     A reserved address needs no claim, since no node gives it to another client.
     """
 
-    def __init__(self, observer: Observer, classic: frozenset[int], configurations: Configurations) -> None:
+    def __init__(self, observer: Observer, classic: set[int], configurations: Configurations) -> None:
         self._configurations = configurations
         self._observer = observer
         self._classic = classic

@@ -27,7 +27,7 @@ SHORTEST_JITTER = 0.7  # jitter shortens a refresh period to this share at most
 class OwnerChecker:
     """Checks that no two nodes alternately claim one address block after ``settled_at`` (invariant I3)."""
 
-    def __init__(self, observer: Observer, classic: frozenset[int]) -> None:
+    def __init__(self, observer: Observer, classic: set[int]) -> None:
         self._observer = observer
         self._classic = classic
         self.settled_at: float | None = None

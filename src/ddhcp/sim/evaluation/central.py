@@ -26,7 +26,7 @@ class CentralServer(Mesh):
     def start(self) -> None:
         self.run_for(START_S)
 
-    def boot_diskless(self, node: int) -> None:
+    def boot(self, node: int) -> None:
         """Start no daemon."""
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:

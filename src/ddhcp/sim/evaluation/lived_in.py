@@ -69,9 +69,13 @@ class LivedIn:
         power_cut_at = self._draw_start(plan.power_cut_s)
         for node in self._draw_nodes(DISTRICT_SHARE):
             after(power_cut_at, self._switch_off, node, plan.power_cut_s + self._rng.uniform(0, 5), False)
+        self.let_visitors_move()
+        self._mesh.run_for(plan.faults_s + AFTERMATH_S)
+
+    def let_visitors_move(self) -> None:
+        """From now on, let each visitor roam or be replaced at random times."""
         for client in filter(self._is_visitor, self._mesh.clients.values()):
             self._plan_move(client)
-        self._mesh.run_for(plan.faults_s + AFTERMATH_S)
 
     def _draw_start(self, seconds: float) -> float:
         """Draw the delay before a fault of this length, so that the fault ends within the phase with faults."""
@@ -118,7 +122,7 @@ class LivedIn:
         self._outages[node] -= 1
         if self._outages[node]:
             return
-        self._mesh.boot_diskless(node)
+        self._mesh.boot(node)
         if self._plan.sets_clocks:
             self._mesh.engine.after(self._clocks.uniform(*CLOCK_SET_AFTER_S), self._set_clock, node)
         for client in self._mesh.clients_at(node):
@@ -171,6 +175,8 @@ def service_figures(mesh: Mesh) -> dict[str, float]:
         **dict.fromkeys(CAUSES, 0),
         "duplicate seconds": mesh.addresses.duplicate_seconds,
         "renumbered": mesh.renumbered,
+        "renumbered across a split": mesh.renumbered_across,
+        "renumbered otherwise": mesh.renumbered - mesh.renumbered_across,
         "renumbered on return": mesh.renumbered_on_return,
         "devices": mesh.count_devices(),
         "minutes offline": mesh.offline_s() / 60,

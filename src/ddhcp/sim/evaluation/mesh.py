@@ -1,7 +1,7 @@
 """The simulated mesh on which the evaluation's scenarios play.
 
-Its nodes are configured as ``docs/how-to/mesh.md`` recommends, and lose their store at every boot, as routers without a
-disk do. The mesh records the traffic between the nodes, and what devices notice: waits and changes of address.
+Its nodes are configured as ``docs/how-to/mesh.md`` recommends. The mesh records the traffic between the nodes, and what
+devices notice: waits and changes of address.
 """
 
 from __future__ import annotations
@@ -64,10 +64,11 @@ class Run:
 
 
 class Mesh(Simulation):
-    """A mesh that a scenario drives. ``changes`` replace fields of the run's setup.
+    """A mesh of routers without disks, which a scenario drives. ``changes`` replace fields of the run's setup.
 
     ``renumbered``: how often a device got another address, although it had not let its lease end while it was off.
     ``renumbered_on_return``: how often that happened to a device that had.
+    ``renumbered_across``: the part of ``renumbered`` in which the device had moved across a split since its last ACK.
     """
 
     def __init__(self, run: Run, **changes: object) -> None:
@@ -80,6 +81,8 @@ class Mesh(Simulation):
         self.splits: list[Split] = []
         self.renumbered = 0
         self.renumbered_on_return = 0
+        self.renumbered_across = 0
+        self._crossed: set[bytes] = set()  # the hardware addresses that have moved across a split since their last ACK
         self._offline_s = 0.0
         self._offline_since: dict[int, float] = {}  # by client
         self._returning: set[bytes] = set()  # the hardware addresses whose lease ended while they were off
@@ -114,8 +117,13 @@ class Mesh(Simulation):
         has_slept_too_long = not client.holds_address and client.number not in self._waiting_since
         if has_slept_too_long:
             self._returning.add(client.chaddr)
+        if client.host is not None and self._are_apart(client.host.number, node):
+            self._crossed.add(client.chaddr)
         self._begin_wait(client)
         client.join(self.hosts[node])
+
+    def _are_apart(self, one: int, other: int) -> bool:
+        return any(split.separates(one, other) for split in self.splits if self.now < split.ends_at)
 
     def replace_device(self, client: Client, node: int) -> None:
         """Let a device leave without a RELEASE, and a new device arrive at a node."""
@@ -126,6 +134,10 @@ class Mesh(Simulation):
     def clients_at(self, node: int) -> list[Client]:
         """Return the devices that last connected to a node."""
         return [client for client in self.clients.values() if client.host is self.hosts[node]]
+
+    def boot(self, node: int) -> None:
+        """Start a node whose machine was off."""
+        self.boot_diskless(node)
 
     def boot_diskless(self, node: int) -> None:
         """Start a node with an empty store."""
@@ -210,7 +222,9 @@ class Mesh(Simulation):
             self.renumbered_on_return += former != client.address
         elif former != client.address:
             self.renumbered += 1
+            self.renumbered_across += client.chaddr in self._crossed
             self.note(f"c{client.number} is renumbered at n{host.number}, from {as_text(former)}")
+        self._crossed.discard(client.chaddr)
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         super().refused(client, address, host, is_valid)
@@ -241,3 +255,13 @@ class Mesh(Simulation):
         self._waits_s.append(self.now - since)
         if self.now - since > LONG_WAIT_S:
             self.note(f"c{client.number} has waited {self.now - since:.0f} s")
+
+
+class MeshWithDisks(Mesh):
+    """A mesh whose ddhcp nodes keep their stores, as the machines of the guide's recipe do."""
+
+    def boot(self, node: int) -> None:
+        if self.is_classic(node):
+            super().boot(node)
+        else:
+            self.restart(node)
