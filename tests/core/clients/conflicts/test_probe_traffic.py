@@ -17,6 +17,7 @@ from support.segment import SERVER, SERVER_MAC, Segment, address, discover, mac,
 
 POOL = Pool(address("10.0.0.0"), 16, 32)
 PRINTER, ANYBODY = b"\x02\xee\0\0\0\1", b"\xff" * 6
+REPEATER = b"\x02\xee\0\0\0\2"
 REMOTE = Network(address("10.0.128.0"), 20)
 RELAY = address("10.0.128.1")
 
@@ -140,6 +141,21 @@ def test_a_late_answer_of_another_device_moves_the_client(by, verdict, is_bound)
     wire.feed(e.AddressProbed("client0", offered, True, by))
     fields = {"ciaddr": offered} if is_bound else {"o50": offered, "o54": SERVER}
     assert wire.ask(request(1, **fields)).kind == verdict
+
+
+class BehindRepeater(Wire):
+    def feed(self, event):
+        if isinstance(event, e.DhcpReceived):
+            event.repeater = REPEATER
+        return super().feed(event)
+
+
+@pytest.mark.parametrize(("by", "verdict"), [(PRINTER, c.NAK), (REPEATER, c.ACK)])
+def test_after_the_ack_a_clients_repeater_answers_for_that_client(by, verdict):
+    wire = BehindRepeater()
+    bound = wire.lease(1)
+    wire.feed(e.AddressProbed("client0", bound, True, by))
+    assert wire.ask(request(1, ciaddr=bound)).kind == verdict
 
 
 def test_a_late_answer_does_not_end_an_older_lease():
