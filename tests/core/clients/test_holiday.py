@@ -214,3 +214,18 @@ def test_ipv6_addresses_and_prefixes_outlast_a_holiday_too(servers):
         lan.run_for(4 * LEASE_S)
         assert {len(lan.client().boot()) for _ in range(20)} == {2}
     assert {client: client.boot() for client in household} == household
+
+
+@pytest.mark.parametrize("is_retired", [False, True])
+def test_a_survivor_remembers_absent_devices_however_long_it_was_off(is_retired):
+    lan = make_lan(2)
+    lan.kill(1)
+    (lan.retire if is_retired else lan.declare_down)(1, at=0)
+    lan.run_for(20 * LEASE_S)
+    household = visit(lan, 10)
+    lan.stop(0)
+    lan.run_for(3600)
+    lan.start(0)
+    lan.run_for(120)
+    visit(lan, 10)
+    assert come_back(lan, household) == household

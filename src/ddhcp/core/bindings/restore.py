@@ -54,7 +54,7 @@ class Restorer(Component):
             for stored in event.replica_sets
             if any(member.node == SELF and member.state != DOWN for member in stored.members)
         }
-        is_alone = not event.peers and not self._sharing.is_shared
+        is_alone = not self._sharing.is_shared
         self._leases.begin_restoring()
         for index in {**claims, **sets, **rows}:
             if pool.has_block(index) and self._table.state(index) is BlockState.FREE:
@@ -82,7 +82,7 @@ class Restorer(Component):
     ) -> None:
         """Load one block, or delete its rows if it is not shared, not claimed, and has had no recent lease.
 
-        ``is_alone``: this is a LAN's only server, which keeps absent clients' addresses however long it was off.
+        ``is_alone``: no other place shares the pool, so absent clients' addresses stay however long this node was off.
         """
         leased = [row for row in rows if row.state == LEASED.value]
         if claim is not None:
