@@ -90,6 +90,7 @@ from .ownership.claim_arbitration import ClaimArbitration
 from .ownership.claim_consent import ClaimConsent
 from .ownership.claims import Claims
 from .ownership.etcd_claims import EtcdClaims
+from .ownership.inherited_blocks import Inheritance
 from .ownership.multicast_claims import MulticastClaims
 from .ownership.orphaned_blocks import Orphans
 from .ownership.own_blocks import OwnBlocks
@@ -178,8 +179,9 @@ class Components(State):
             self, activity, persisted_claims, arbitration, announcer, claimer, orphans, own_blocks, relayed
         )
         self.consents = ClaimConsent(self, arbitration, claimer, own_blocks, relayed, peer_claims)
+        self.inheritance = Inheritance(self, sync, announcer, claimer, orphans, own_blocks)
         ownership = self.ownership = Ownership(
-            self, learning, sync, arbitration, announcer, claimer, orphans, own_blocks
+            self, learning, sync, arbitration, announcer, claimer, orphans, own_blocks, self.inheritance
         )
 
         # replication: replica selection and the exchange of lease records
@@ -275,7 +277,7 @@ class Components(State):
         search = AddressSearch(self, granting, termination, conflicts)
         allocator = Allocator(self, authority, unclaimed, claimer, eligibility, conflicts, search)
         committer = LeaseCommitter(self, lease_times, granting, allocator, conflicts, replies, self.configuration_delay)
-        self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges)
+        self.wait_queue = WaitQueue(self, self.learning, borrowing, rate_limits, exchanges)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
         reserved = ReservedOffers(self, authority, unclaimed, arbitration, claimer, lookup, offers)
         wishes = self.wishes = WishedBlocks(self, ownership, claimer, exchanges)

@@ -10,6 +10,8 @@ from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core.policy import AddressRange, Policy
 from ddhcp.dhcp import constants as c
+from ddhcp.swarm import decode, read_extension
+from ddhcp.swarm.sync import Sync
 from support.virtual_lan import VirtualLan
 
 PREFIX = 0x0A000000
@@ -158,3 +160,68 @@ def test_a_partner_does_not_refuse_what_its_silent_partner_may_have_leased():
     replies = [lan.exchange(c.REQUEST, client, 1, options=[(50, lan.held[client])]) for client in clients]
     assert len(replies) == 20
     assert c.NAK not in [reply.message_type for reply in replies if reply]
+
+
+def test_a_renewing_device_is_not_refused_while_its_owner_restarts_and_the_replicas_are_silent():
+    mesh = Mesh(4)
+    (present,) = mesh.arrive(1, at=0)
+    members = set(mesh.storing(mesh.held[present]))
+    (other,) = set(range(4)) - members
+    mesh.cut = lambda sender, receiver: sender != 0 and receiver == other
+    mesh.stop(0)
+    mesh.exchange(c.REQUEST, present, other, ciaddr=mesh.held[present])
+    mesh.run_for(5)
+    assert not mesh.answers
+    mesh.start(0)
+    assert mesh.renew([present], other) == {300}
+
+
+def rebooted_without_a_disk():
+    """Return a mesh, a device that has left node 0, and one that has stayed, after a reboot of that node."""
+    mesh = Mesh(3)
+    absent, present = mesh.arrive(2, at=0)
+    mesh.give_back(absent, 0)
+    mesh.run_for(20)
+    mesh.stop(0)
+    mesh.restart_with_new_disk(0)
+    mesh.run_for(30)
+    return mesh, absent, present
+
+
+@pytest.mark.parametrize("at", [0, 1])
+def test_an_address_that_a_rebooted_node_withholds_is_refused_at_once(at):
+    mesh, absent, present = rebooted_without_a_disk()
+    assert mesh.exchange(c.REQUEST, 99, at, ciaddr=mesh.held[absent]) is None  # its lease may be a forgotten one
+    assert mesh.exchange(c.REQUEST, absent, at, options=[(50, mesh.held[absent])]).message_type == c.NAK
+    assert mesh.reboot([present], at) == {300}
+
+
+def test_a_withheld_address_is_not_refused_while_a_replica_is_unheard():
+    mesh, absent, _ = rebooted_without_a_disk()
+    mesh.stop(2)
+    assert mesh.exchange(c.REQUEST, absent, 0, options=[(50, mesh.held[absent])]) is None
+
+
+def test_the_nodes_divide_the_room_for_absent_devices():
+    mesh = Mesh(4, prefix_len=24)
+    mesh.visit(30)
+    assert 1 < mesh.blocks()[0] <= 4  # a quarter of the 64 blocks, for four nodes
+
+
+class CountsComparisons(Mesh):
+    comparisons = 0
+
+    def _perform(self, number, effect):
+        if isinstance(effect, f.SendUnicast) and isinstance(message := read_extension(decode(effect.data)[1]), Sync):
+            self.comparisons += sum(bool(section.asks) for section in message.sections)
+        super()._perform(number, effect)
+
+
+def test_a_block_with_a_running_lease_is_compared_every_hour():
+    mesh = CountsComparisons(2)
+    clients = mesh.arrive(1, at=0)
+    mesh.keep_renewing(clients, 600, at=0)
+    for _ in range(2):
+        mesh.comparisons = 0
+        mesh.keep_renewing(clients, 3600, at=0)
+        assert mesh.comparisons

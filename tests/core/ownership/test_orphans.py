@@ -81,12 +81,18 @@ def test_a_release_by_the_owner_ends_the_quarantine() -> None:
     assert states(swarm) == [0, 0]
 
 
+def restart_the_owner(swarm: VirtualSwarm) -> None:
+    """Let the classic owner be heard without its block. While it is silent, it may only be cut off."""
+    receive_classic_claim(swarm, index=BLOCK + 1)
+
+
 def test_one_survivor_adopts_an_orphan_and_renews_unknown_leases() -> None:
     swarm = swarm_of(5)
     receive_classic_claim(swarm)
     swarm.run_for(75)
     assert sorted(states(swarm)) == [2, 2, 2, 2, 4], "new and classic nodes see the block as claimed"
     adopter = states(swarm).index(4)
+    restart_the_owner(swarm)
     for number in range(5):
         swarm.client_sends(number, message(c.REQUEST, client=number + 1, xid=number, ciaddr=ADDRESS + number))
         swarm.run_for(1)
@@ -121,6 +127,7 @@ def test_a_renewal_in_an_orphan_triggers_immediate_adoption() -> None:
     swarm = swarm_of(4)
     receive_classic_claim(swarm)
     swarm.run_for(60.01)
+    restart_the_owner(swarm)
     swarm.client_sends(2, message(c.REQUEST, xid=50, o50=ADDRESS))
     swarm.run_for(0.5)
     (ack,) = [answer for answer in swarm.answers if answer.message.xid == 50]
@@ -185,6 +192,7 @@ def test_an_adopted_block_renews_a_client_known_under_another_address(is_forward
     swarm.run_for(75)
     assert states(swarm) == [4]
     assert swarm.nodes[0].statistics()["ddhcp.blocks.held"] == 1
+    restart_the_owner(swarm)
     renewal = message(c.REQUEST, client=3, ciaddr=ADDRESS + 1)
     if not is_forwarded:
         assert [answer.message_type for answer in swarm.client_sends(0, renewal)] == [c.ACK]
@@ -239,6 +247,8 @@ def test_an_adopter_does_not_rely_on_the_former_owners_claim_lifetime() -> None:
     newcomer = SwarmCodec(b"\x05" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
     multicast_to_all(swarm, newcomer.inquire([BLOCK]), b"\xfe\x80" + bytes(13) + b"\x66")
     assert states(swarm) == [4]
+    swarm.now += 0.001
+    restart_the_owner(swarm)
     effects = swarm.feed(0, e.DhcpReceived("client0", message(c.REQUEST, 1, o50=ADDRESS).encode(), 0, 0xFFFFFFFF))
     swarm.now += 1.0
     effects += swarm.feed(0, e.Wake())

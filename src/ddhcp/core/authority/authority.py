@@ -306,6 +306,16 @@ class Authority(Component):
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
+    def is_withheld(self, address: Address, now: float) -> bool:
+        """Return whether no node of a mesh will grant a free address, since this node has lost its disk.
+
+        The other members have reported their leases, so a client would gain nothing by waiting for an answer.
+        """
+        if self.state(self._context.pool.index_of(address), now) is not states.RECOVERING:
+            return False
+        is_known_free = self.node_for(address, now) is None and self._replica_sets.at(address).is_connected()
+        return is_known_free and self._sharing.is_mesh_node
+
     def may_have_expired(self, lease: Lease, now: float) -> bool:
         """Return whether a lease has expired, or may have.
 

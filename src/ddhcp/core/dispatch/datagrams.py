@@ -143,6 +143,7 @@ class PeerDispatcher(Component):
         if isinstance(message, UpdateClaim):
             context.tally.claims_received += 1
             claims = _aged(message.claims, int(waited_s))
+            self._components.discovery.detect_rollback(peer, message.claims, now)
             if not peer.refreshes:
                 self._components.orphans.limit_estimates(peer, now)
             self._components.activity.on_announcement(peer, claims, waited_s, now)

@@ -132,6 +132,8 @@ class ExtensionDispatcher:
             components.sightings.on_peer_started(peer)
             components.directory.on_peer_started(peer, now)
             components.usage.tell(peer)
+        if message.wants_answer:  # a starting node asks several times, which makes up for lost reminders
+            components.inheritance.remind(peer, now)
         if is_new or description_before != _description(peer):
             components.supervisor.on_candidate(peer, now)
 
@@ -152,6 +154,9 @@ class ExtensionDispatcher:
         if senders_claims:
             self._components.peer_claims.on_unicast_claims(peer, senders_claims, now)
             self._components.discovery.identify(peer, now)
+        if message.is_possible:
+            own = [claim.index for claim in message.claims if claim.owner == self._context.address]
+            self._components.inheritance.on_reminded(own, now)
         self._components.peer_claims.on_hearsay(message, peer, now)
 
     def _on_retired(self, message: object, peer: Peer, now: float) -> None:

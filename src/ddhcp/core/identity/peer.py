@@ -60,13 +60,13 @@ class Peer:
     confirmed: AddressSet | None = None  # this node's pool as it last saw it; None if it has seen the current one
 
     # Its HELLOs, membership/discovery.py.
-    is_ddhcp: bool = False  # it has sent a HELLO since this node's start
+    is_ddhcp: bool = False  # it has sent a HELLO since this node's start, and is not rolled back
     capabilities: int = 0  # without ``is_ddhcp``, these are from the store
     incarnation: bytes = b""  # random bytes that change at each of its restarts
     software: str = ""
     restarted_at: float = -math.inf  # when its incarnation last changed
     joined_at: float = -math.inf  # when it joined or restarted, if that was after this node's start
-    met_at: float = -math.inf  # its first HELLO since this node's start
+    met_at: float = -math.inf  # its first HELLO since this node's start, or since it was rolled back
     has_left: bool = False  # its last message announced its shutdown
     stopped_at: float = -math.inf  # when it last announced its shutdown
     hello_count: int = 0  # how often this node has asked it for a HELLO
@@ -186,6 +186,11 @@ class Peer:
         return self.gone_at < math.inf
 
     @property
+    def is_rolled_back(self) -> bool:
+        """Whether the peer ran ddhcp, and ddhcpd has taken its place."""
+        return not self.is_ddhcp and self.met_at > -math.inf
+
+    @property
     def has_served(self) -> bool:
         """Whether the peer may have had clients, unlike an observer (``-S``). True if it was never heard."""
         has_subnets = self.served is not None and bool(self.served.spans)
@@ -193,8 +198,8 @@ class Peer:
 
     @property
     def last_sign_at(self) -> float:
-        """When the peer was last heard on any link."""
-        return max(self.heard_at, self.beacon_at)
+        """When the peer was last heard on any link. A classic daemon in its place does not count."""
+        return self.stopped_at if self.is_rolled_back else max(self.heard_at, self.beacon_at)
 
     def has_beacon(self, heartbeat_s: float, now: float) -> bool:
         """Return whether a failover partner has recently shown on a client link that it is alive."""

@@ -20,6 +20,7 @@ from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import (
     MAX_WANTED,
     VERSION,
+    Claim,
     Hello,
 )
 from ...swarm.constants import IS_MESH_NODE, IS_SLOW, WANTS_STANDBY
@@ -28,6 +29,7 @@ from ..compat.classic import is_classic
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
 from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..instants import LONG_AGO
+from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
 from .reply_jitter import MAX_SPREAD_S, spread_s
@@ -116,6 +118,17 @@ class PeerDiscovery(Component):
             # The last announcement of claims waits for a commit, so this HELLO does too. If the announcement arrived
             # after the HELLO, the peers would think that this node has returned.
             self._multicast(hello, now, durable=self._context.can_commit)
+
+    def detect_rollback(self, peer: Peer, claims: tuple[Claim, ...], now: float) -> None:
+        """Count a peer as unidentified again if it has stopped, and returns with short claims but without a HELLO.
+
+        Its operator has gone back to ddhcpd. If the HELLO was merely lost, the next query corrects this.
+        """
+        has_stopped = max(peer.met_at, peer.restarted_at) <= peer.stopped_at < now - TRANSIT_S
+        if not peer.is_ddhcp or not has_stopped or peer.partner_address:
+            return
+        if all(claim.timeout_s <= self._context.config.block_timeout_s for claim in claims):
+            peer.is_ddhcp = False
 
     def identify(self, peer: Peer, now: float) -> None:
         """Ask an unidentified peer to identify itself (HELLO), with exponential backoff."""
@@ -234,7 +247,7 @@ class PeerDiscovery(Component):
         was_identified = peer.is_ddhcp
         is_new = not was_identified or peer.incarnation != message.incarnation
         if is_new:
-            peer.restarted_at = now if peer.is_ddhcp else LONG_AGO
+            peer.restarted_at = now if peer.met_at > LONG_AGO else LONG_AGO
             peer.met_at = peer.met_at if peer.is_ddhcp else now
             # A peer that answers this node's first HELLO was there before, and has not just joined.
             peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else LONG_AGO

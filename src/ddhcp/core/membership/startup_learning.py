@@ -8,7 +8,8 @@ So the node keeps asking, both while it knows no claim and while a peer has not 
 prove that multicasts pass: batman-adv's bridge loop avoidance drops those for the first 20 to 30 s.
 
 The phase ends at ``_latest_end``, or earlier when all of this holds: ``_earliest_end`` has passed, all peers run ddhcp,
-and a check finds no new peer or block.
+and a check finds no new peer or block. A block that a peer has just inquired is not new in this sense, or the nodes of
+a common boot would keep each other waiting.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from .reply_jitter import spread_s
 
 LISTENED_S: Final = 3.0  # minimum duration: enough for three claim requests and their replies
 QUIET_S: Final = 1.0  # learning ends after this long without a new peer or claim
+USUAL_S: Final = 5.5  # from a request to the end of the phase, unless the mesh is very large or this node is slow
 POLL_S: Final = 4.0  # between requests to a silent link
 ROUTES_S: Final = 25.0  # batman-adv needs this long for routes over two hops, at Gluon's originator interval
 # Unidentified peers may be classic, and never answer. The pause between queries is this part of the time waited so far.
@@ -88,13 +90,17 @@ class Learning(Component):
         """Estimate the remaining seconds of the learning phase after startup."""
         if not self.is_running:
             return 0.0
-        is_settled = self._last_counts == (len(self._peers), len(self._table.known))
+        is_settled = self._last_counts == (len(self._peers), self._table.discovered)
         may_end_early = self._peers.are_all_ddhcp() and not self._other_sizes.yields
         ends_at = self._latest_end()
         if may_end_early:
             quiet_check_at = self._check_at if is_settled else self._check_at + QUIET_S
             ends_at = min(ends_at, max(quiet_check_at, self._earliest_end()))
         return max(0.0, ends_at - now)
+
+    def ends_soon(self, now: float) -> bool:
+        """Return whether the learning phase runs, and waits only for the replies to its latest request."""
+        return self.is_running and now < self._asked_at + USUAL_S and self._peers.are_all_ddhcp()
 
     def deadline(self) -> float:
         """Return when to check for the end of the learning phase after startup, infinity if never."""
@@ -125,7 +131,7 @@ class Learning(Component):
         if self._peers:
             self._met_at = min(self._met_at, now - QUIET_S)  # at some time since the previous check
         before = self._last_counts
-        self._last_counts = (len(self._peers), len(self._table.known))
+        self._last_counts = (len(self._peers), self._table.discovered)
         if now < self._earliest_end():  # no claim is known yet
             if now >= self._asked_at + POLL_S:
                 self._ask_all(now)

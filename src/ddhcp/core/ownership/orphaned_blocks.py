@@ -277,7 +277,8 @@ class Orphans(Component):
         at = now + wait_s + pace_s * (self.turn(block.index, now) * 1.5 + 0.25 * self._context.rng.random())
         self._adoptions.set(block.index, math.ceil(at / BATCH_S) * BATCH_S)
 
-    def _may_adopt(self) -> bool:
+    def may_adopt(self) -> bool:
+        """Return whether this node is in a state to adopt blocks."""
         context = self._context
         is_active = context.link_up and not context.stopping
         return is_active and context.has(Safeguard.GUARDIAN) and context.config.serves_clients
@@ -291,7 +292,7 @@ class Orphans(Component):
         begun = 0
         while (index := self._adoptions.pop(now)) is not None:
             is_orphan = self._table.state(index) is BlockState.ORPHAN
-            if not (is_orphan and self._may_adopt() and self._context.pool.has_block(index)):
+            if not (is_orphan and self.may_adopt() and self._context.pool.has_block(index)):
                 continue
             if begun >= MAX_AT_ONCE:
                 self._adoptions.set(index, now + BATCH_S)
@@ -311,7 +312,7 @@ class Orphans(Component):
 
         If so, ``BlockSettled`` follows when the block has an owner or the wait times out.
         """
-        if not self._may_adopt() or self._backoff_until.get(index, now) > now or not self._needs_new_owner(index, now):
+        if not self.may_adopt() or self._backoff_until.get(index, now) > now or not self._needs_new_owner(index, now):
             return False
         block = self._table.get(index)
         if index not in self._awaited:
@@ -360,7 +361,7 @@ class Orphans(Component):
         block for free and would lease its addresses again; only a claim stops that peer.
         """
         block = self._table.get(index)
-        if block is None or not self._may_adopt() or not self._context.pool.has_block(index):
+        if block is None or not self.may_adopt() or not self._context.pool.has_block(index):
             return False
         if peer.is_ddhcp:
             if block.state is BlockState.ORPHAN:

@@ -16,6 +16,7 @@ from ..state.internal_events import AddressesFree
 from .block_claiming import BlockClaimer
 from .claim_announcements import Announcer
 from .claim_arbitration import ClaimArbitration
+from .inherited_blocks import Inheritance
 from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
 
@@ -25,7 +26,7 @@ class Ownership(Component):
 
     def __init__(
         self, state: State, learning: Learning, sync: ClaimSync, arbitration: ClaimArbitration, announcer: Announcer,
-        claimer: BlockClaimer, orphans: Orphans, own_blocks: OwnBlocks,
+        claimer: BlockClaimer, orphans: Orphans, own_blocks: OwnBlocks, inheritance: Inheritance,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._learning = learning
@@ -36,6 +37,7 @@ class Ownership(Component):
         self._claims = claimer.claims
         self._orphans = orphans
         self._own_blocks = own_blocks
+        self.inheritance = inheritance
 
     def exclude_unusable_blocks(self) -> None:
         """Prevent claims of blocks that consist of the network or broadcast address alone."""
@@ -73,6 +75,8 @@ class Ownership(Component):
         An owner objects to the claim, or etcd names that owner. Without etcd, this is done only if the block
         ``is_needed``.
         """
+        if is_needed:
+            self._silences.note_renewed(index, now)
         if is_needed or not self._claims.is_defended_by_peers:
             self._claimer.want(index, now)
 

@@ -167,5 +167,7 @@ class DataLoss(Component):
         for replicas in self._replica_sets.all():
             # A mesh node may be told late. Its new, unshared blocks must not be closed for a lease time from now.
             is_new = not is_rolled_back and not replicas.peers and not self._context.has_had_partner
+            if is_new and replicas.adopted_at is not None:
+                continue  # its hold covers unknown leases already, and lets their clients renew
             self._replica_sets.join(replicas, SELF, lost_at if is_new else now)
             self._replica_sets.resynchronise(replicas, now)

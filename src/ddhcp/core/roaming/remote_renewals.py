@@ -122,6 +122,8 @@ class RemoteRenewals(Component):
         elif refusal is Refusal.UNPROBED:
             retry = partial(self._on_renew, message, address, named, peer)
             self._probes.probe(address, client.scope, now, retry, peer.address + message.chaddr)
+        elif client.owns(lease) and self._authority.is_withheld(address, now):  # the client returns after its lease
+            self._refuse(message, address, Refusal.NOT_AVAILABLE.value, peer, now)
         elif self._authority.node_for(address, now) != SELF:  # whatever the refusal, another node decides
             self._pass_on(message, address, peer, now)
         elif refusal is Refusal.PROBING or refusal is Refusal.UNKNOWN_CLIENT:
@@ -143,6 +145,8 @@ class RemoteRenewals(Component):
             if serves_block and follows_redirects(peer):
                 self._context.send_extension(peer.address, Redirect(address, message.xid, message.chaddr, node))
                 return
+        if not message.lease_time_s:  # only ddhcpd names no time, and it asks none but the owner
+            self._ownership.inheritance.on_renewal(index, now)
         # Until its claims from before a restart have expired, this node is asked about blocks that it may have lost,
         # by peers that it may not have identified yet.
         is_starting = now < self._context.previous_claims_until

@@ -65,7 +65,7 @@ class BlockEvent(enum.Enum):
     TIMED_OUT = "its time ran out"
     LAPSED = "its time ran out, but leases in it may still run"
     WE_INQUIRE = "this node wants it"
-    WE_ADOPT = "this node adopts it at once, because somebody else wants it"
+    WE_ADOPT = "this node adopts it at once, because somebody else wants it or its predecessor had it"
     UNCONTESTED = "three inquiries were sent, the tentative timeout has passed, and nobody objected"
     WE_RESUME = "restored from the store with a valid claim"
     WE_TAKE_OVER = "taken over from another member of its replica set"
@@ -295,6 +295,7 @@ class BlockTable:
         self.claiming: dict[BlockIndex, Block] = {}
         self.changed: list[BlockIndex] = []  # the blocks whose state or owner has changed, until ``take_changed``
         self.counts = [0] * len(BlockState)
+        self.discovered = 0  # how often a block has turned out to be claimed, without an inquiry that this node heard
         self.freed: OrderedDict[BlockIndex, None] = OrderedDict()  # previously owned FREE blocks, oldest first
         self.claims_of: dict[NodeIdentity, dict[BlockIndex, Block]] = {}  # the CLAIMED blocks, by owner
         # A heap of (expiry, index). A refreshed claim keeps its old entry, which is requeued when it reaches the top.
@@ -337,6 +338,8 @@ class BlockTable:
         if state is not block.state:
             if state is BlockState.FREE and block.state in _OWNED:
                 remember(self.freed, index, None, MAX_FREED)
+            if state is BlockState.CLAIMED and block.state is BlockState.FREE:
+                self.discovered += 1
             self._leave(block)
             self._enter(block, state)
             self.changed.append(index)

@@ -25,7 +25,7 @@ from .pool_sharing import PoolSharing
 from .ranks import CLAIMED_NOW, TRUSTED
 from .replica_sets import ReplicaSet
 
-MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, while this node has heard nobody
+MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, which may be unheard although a peer is
 _NO_OWNER: Final = SELF  # for a block without a silent former owner; this node is always ``TRUSTED``
 NOTICE_S: Final = 1  # a relayed claim of this length closes no block, and only names a silent node that may use it
 TOLD_FOR_S: Final = 86400.0  # for this long after a node fell silent, starting nodes are told which blocks it had
@@ -64,8 +64,6 @@ class Silences:
         """Return since when a node is silent, or ``TRUSTED`` if it answers or was retired."""
         if node in (SELF, UNKNOWN_ADDRESS, self._context.address) or node in self._peers.retired:
             return TRUSTED
-        if node == MAINLAND and not self._sharing.may_be_cut_off:
-            return TRUSTED
         peer = self._peers.get(node)
         if peer is None:
             return self._context.started_at  # never heard by this process
@@ -99,8 +97,8 @@ class Silences:
             self.note_user(block.index, block.owner_address, now)
 
     def note_user(self, index: BlockIndex, node: NodeIdentity, now: float) -> None:
-        """Remember that a silent node may use a block. An earlier such node that is still silent is not replaced."""
-        if self._unheard_owner(index) == _NO_OWNER:
+        """Remember that a silent node may use a block. A known earlier node that is still silent is not replaced."""
+        if self._unheard_owner(index) in (_NO_OWNER, MAINLAND):
             remember(self._lost_claims, index, (node, now), MAX_FREED)
 
     def note_wanted(self, index: BlockIndex, now: float) -> None:
@@ -110,6 +108,11 @@ class Silences:
         """
         if self._sharing.may_be_cut_off:
             remember(self._lost_claims, index, (MAINLAND, now), MAX_FREED)
+
+    def note_renewed(self, index: BlockIndex, now: float) -> None:
+        """When a client of a mesh uses an address of a free block, defer that block: an unheard node has leased it."""
+        if self._sharing.is_mesh_node:
+            self.note_user(index, MAINLAND, now)
 
     def note_release(self, replicas: ReplicaSet, now: float) -> Peer | None:
         """Before this node gives up a block, remember a silent member, which may have taken the block over.
@@ -127,14 +130,12 @@ class Silences:
         return owner if owner != UNKNOWN_ADDRESS and self._heard_at(owner) <= lost_at else _NO_OWNER
 
     def may_return_to_classic(self, index: BlockIndex, now: float) -> bool:
-        """Return whether a block's silent former owner is a classic node that would win the block back.
+        """Return whether a block's silent former owner is a classic node, which may only be cut off.
 
         Such a node cannot be told of a lease. It leases a roamed client's address again once its own record expires.
         """
         owner = self._peers.get(self._unheard_owner(index))
-        if owner is None or Peers.may_be_ddhcp(owner, now):
-            return False
-        return self._context.outranks_us(owner.node_id, owner.address, is_claim=True)
+        return owner is not None and not Peers.may_be_ddhcp(owner, now)
 
     def lost_claims(self, now: float) -> list[tuple[BlockIndex, Peer]]:
         """Return the blocks of the nodes that this node has heard within a day, and that are silent now."""

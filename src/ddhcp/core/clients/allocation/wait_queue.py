@@ -14,6 +14,7 @@ from operator import itemgetter
 from typing import Final
 
 from ....primitives.identifiers import NO_ADDRESS, ScopeNumber
+from ...membership.startup_learning import Learning
 from ...roaming.address_borrowing import AddressBorrowing
 from ...state.component import Component, State
 from ..admission.rate_limits import RateLimits
@@ -55,11 +56,13 @@ class WaitQueue(Component):
     def __init__(
         self,
         state: State,
+        learning: Learning,
         borrowing: AddressBorrowing,
         rate_limits: RateLimits,
         exchanges: Exchanges,
     ) -> None:
         super().__init__(state)
+        self._learning = learning
         self._rate_limits = rate_limits
         self._borrowing = borrowing
         self._exchanges = exchanges
@@ -146,9 +149,10 @@ class WaitQueue(Component):
                     break  # the rest of this queue would find no address either
 
     def _borrow(self, now: float) -> None:
-        """Ask peers for an address for the first client of each queue, unless blocks are being claimed."""
+        """Ask peers for an address for the first client of each queue, unless this node will soon have its own."""
         self._borrow_at = now + self._borrow_every_s
-        if self._table.claiming:
+        # In a mesh, a borrowed lease stays at its lender for good, and is lost in a split.
+        if self._table.claiming or (self._learning.ends_soon(now) and self._sharing.is_mesh_node):
             return
         self._borrow_every_s = min(MAX_BORROW_EVERY_S, 2 * self._borrow_every_s)
         for (scope, _), clients in self._queues.items():

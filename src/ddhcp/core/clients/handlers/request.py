@@ -378,10 +378,13 @@ class RequestHandler(Component):
         """Claim the block, send a NAK or stay silent when no node is known to own the requested address."""
         index = self._context.pool.index_of(address)
         is_authoritative = self._context.config.policy.authoritative
+        if is_authoritative and exchange.in_use:
+            self._ownership.inheritance.on_renewal(index, now)
         if is_authoritative and self._awaits_claim(exchange, address, now):
             return
         may_decide = is_authoritative and not self._authority.is_in_doubt(address, now)  # else a partner may know more
-        if may_decide and not exchange.in_use and self._ownership.is_presumed_unowned(index, now):
+        is_unobtainable = self._ownership.is_presumed_unowned(index, now) or self._authority.is_withheld(address, now)
+        if may_decide and not exchange.in_use and is_unobtainable:
             # The client has been away for long, or comes from another network with the same prefix. A wrong refusal
             # costs an address that the client is not using yet, while silence keeps the client offline.
             self._replies.nak(exchange, "no-owner", address, now)
