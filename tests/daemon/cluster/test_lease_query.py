@@ -36,12 +36,13 @@ class Nodes:
         if address in self.unreachable:
             return
         rest = [each for each in self.clients[address] if each.address >= request.first]
+        rest = [each for each in rest if request.wants_ended or each.state == "leased"]
         following = rest[PAGE].address if len(rest) > PAGE else 0
         self._answers.append((self.now + DELAY_S, address, ClientsReply(request.number, tuple(rest[:PAGE]), following)))
 
-    def round(self) -> QueryResult:
+    def round(self, *, wants_ended: bool = True) -> QueryResult:
         """Start a query, and advance time until it has finished."""
-        self.lease_query.refresh(self.now)
+        self.lease_query.refresh(self.now, wants_ended=wants_ended)
         while self.lease_query._open:
             heard_at = min((at for at, _, _ in self._answers), default=math.inf)
             self.now = max(self.now, min(heard_at, self.lease_query.deadline()))
@@ -172,3 +173,17 @@ def test_ended_leases_make_room_for_present_devices(monkeypatch: pytest.MonkeyPa
     found = Nodes({b"a" * 16: leases}).round()
     assert [each.client.address for each in found.clients if each.client.state == "leased"] == list(present)
     assert (len(found.clients), found.is_truncated) == (50, False)
+
+
+def test_a_search_does_not_settle_for_a_running_round_without_ended_leases() -> None:
+    peers = Nodes({b"a": [client(1), client(2, "expired")]})
+    peers.lease_query.refresh(peers.now, wants_ended=False)
+    assert len(peers.round().clients) == 2
+
+
+def test_ended_leases_are_dropped_once_nobody_asks_for_them() -> None:
+    peers = Nodes({b"a": [client(1), client(2, "expired")]})
+    peers.round()
+    for expected in (2, 1):
+        peers.now += 0.6 * lease_query.RESULT_TTL_S
+        assert len(peers.round(wants_ended=False).clients) == expected

@@ -57,14 +57,18 @@ class ClientList:
         self._cluster = cluster
         self._lease_query = cluster.lease_query6 if ipv6 else cluster.lease_query
 
-    def first_page(self, limit: int, now: float, *, count_only: bool) -> replies.Leases | Deferred[replies.Leases]:
+    def first_page(
+        self, limit: int, now: float, *, count_only: bool, wants_ended: bool
+    ) -> replies.Leases | Deferred[replies.Leases]:
         """Query the peers, and return the first ``limit`` clients once they have replied or timed out."""
-        return self.ask_peers(now).map(lambda at: self.page(0, limit, at, count_only=count_only)).unwrapped()
+        asked = self.ask_peers(now, wants_ended=wants_ended)
+        return asked.map(lambda at: self.page(0, limit, at, count_only=count_only)).unwrapped()
 
-    def ask_peers(self, now: float) -> Deferred[float]:
+    def ask_peers(self, now: float, *, wants_ended: bool = True) -> Deferred[float]:
         """Query the peers, and return the time at which they have replied or timed out."""
-        has_no_ipv6 = self._ipv6 and not self._node.inspect.slots.is_in_use
-        asked = None if has_no_ipv6 else self._cluster.query_all_leases(self._lease_query, now)
+        if self._ipv6 and not self._node.inspect.slots.is_in_use:
+            return settled(now)
+        asked = self._cluster.query_all_leases(self._lease_query, now, wants_ended=wants_ended)
         return settled(now) if asked is None else asked
 
     def page(

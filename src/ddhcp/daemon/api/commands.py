@@ -59,6 +59,7 @@ if TYPE_CHECKING:
     from .config_commands import ConfigCommands
     from .dhcp6.explain import Explainer
     from .explain import LeaseRow
+    from .latest_leases import LatestLeases
     from .reservation_list import ReservationList
 
 API_VERSION = 1
@@ -95,6 +96,7 @@ class Api:
             _serve(commands.BLOCKS, self._blocks),
             _serve(commands.MAP, self._map),
             _serve(commands.LEASES, self._leases),
+            _serve(commands.LATEST_LEASES, lambda arguments: self._latest[asks_for_ipv6(arguments)].answer()),
             _serve(commands.REFUSED, self._refused),
             _serve(commands.PEERS, self._peers),
             _serve(commands.SUBNETS, self._subnets),
@@ -162,6 +164,12 @@ class Api:
         from .client_list import ClientList
 
         return ClientList(self._node, self._pool, self._leases_of_node, self.cluster, ipv6=True)
+
+    @cached_property
+    def _latest(self) -> dict[bool, LatestLeases]:
+        from .latest_leases import LatestLeases
+
+        return {ipv6: LatestLeases(self._node, self._leases_of_node, self.cluster, ipv6=ipv6) for ipv6 in (False, True)}
 
     @cached_property
     def _explainer6(self) -> Explainer:
@@ -316,7 +324,7 @@ class Api:
                 last = read_prefix(arguments["up_to"]) if ipv6 else None
                 up_to = None if last is None else int(last.network_address)
                 return clients.page(first, limit, now, count_only=count_only, about=about, up_to=up_to)
-            return clients.first_page(limit, now, count_only=count_only)
+            return clients.first_page(limit, now, count_only=count_only, wants_ended=arguments["fetch_ended"])
         search = arguments["search"]
         state = arguments.get("state", "")
         copies = arguments["copies"]
@@ -394,7 +402,15 @@ class Api:
             lease = self._node.inspect.record(address)
             if lease and lease.state == "leased":
                 explained = self._explainer6.with_holder(explained, lease.chaddr)
+        if address in self._pool and (options := self._given_options(address, now)):
+            explained["options"] = options
         return self._with_dns_name(with_block(explained, self._node, address, now), address)
+
+    def _given_options(self, address: Address, now: float) -> replies.GivenOptions | None:
+        from .given_options import given_options
+
+        leases, _ = self.clients.running(address, 1, now)
+        return next((given_options(self._node, lease) for lease in leases if lease.address == address), None)
 
     def _with_dns_name(self, explained: replies.LocalExplanation, address: int) -> replies.LocalExplanation:
         if name := self._host.dns_name(address):

@@ -118,6 +118,7 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
         },
         socket_only={
             "everywhere": boolean("List the leases of all servers; the following arguments need this", default=False),
+            "fetch_ended": boolean("Ask the other servers for their ended leases too", default=True),
             "count": boolean("Only count the leases", default=False),
             "about": string("Only the leases of this device", maxLength=MAX_SUBJECT, default=""),
             "up_to": string("Only count the DHCPv6 leases above this address", maxLength=MAX_SUBJECT, default=""),
@@ -138,6 +139,7 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
         required=("subject",),
     ),
     commands.EXPLAIN: Declaration(_SUBJECT, required=("subject",)),
+    commands.LATEST_LEASES: Declaration({"family": string("IP version", enum=["4", "6"], default="4")}),
     commands.REFUSED: Declaration(
         {"about": string("Only this MAC address or DUID", maxLength=MAX_SUBJECT), "limit": _WHOLE_PAGE}
     ),

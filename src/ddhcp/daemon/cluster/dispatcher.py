@@ -163,12 +163,12 @@ class ClusterDispatcher:
 
     # --- all leases -----------------------------------------------------------------------------
 
-    def query_all_leases(self, query: LeaseQuery, now: float) -> Deferred[float] | None:
+    def query_all_leases(self, query: LeaseQuery, now: float, *, wants_ended: bool) -> Deferred[float] | None:
         """Query all nodes for their leases, unless the last result is recent.
 
         The result is the time at which all had replied or the wait timed out. None if there is nothing to wait for.
         """
-        query.refresh(now, self._config.shared.version)
+        query.refresh(now, self._config.shared.version, wants_ended=wants_ended)
         if not query.waiting:
             return None
         result: Deferred[float] = Deferred()

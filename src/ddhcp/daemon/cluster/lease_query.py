@@ -6,6 +6,8 @@ pause between them. The result stays valid until the next round ends, and is dis
 A node that is probably down, or was silent in the last round, is not *expected*: it is asked, but the result is
 published without waiting for it. If it replies after all, the result is published again.
 
+An aged mesh has far more ended leases than running ones, so a round fetches the ended ones only on request.
+
 ``Address`` is a peer's identity here, and ``Client`` is a lease as a peer reports it.
 """
 
@@ -84,6 +86,8 @@ class LeaseQuery:
         self.nodes = 0  # queried in this round
         self._began_at = -math.inf
         self._version = 0
+        self._wants_ended = True  # in this round
+        self._ended_requested_at = -math.inf
         self._paused_until = -math.inf
         self._requested_at = -math.inf
         self._requests: Requests[ClientsReply] = Requests(round_trips)
@@ -110,19 +114,32 @@ class LeaseQuery:
         forget_at = self._requested_at + RESULT_TTL_S if self.result is not None else math.inf
         return min(self._requests.deadline(), forget_at)
 
-    def refresh(self, now: float, version: int = 0) -> None:
+    def refresh(self, now: float, version: int = 0, *, wants_ended: bool = True) -> None:
         """Start a lease query to all nodes, unless one is in progress or the last result is recent.
 
         ``version``: of the shared configuration. An edit outdates the result, whose host names follow the reservations.
+        ``wants_ended``: the caller needs the ended leases too, and so cannot use a round that leaves them out.
         """
         self._requested_at = now
+        if wants_ended:
+            self._ended_requested_at = now
+            if not self._wants_ended:
+                self._abandon_round()
         is_quick = self.result is None or len(self.result.clients) <= QUICK_CLIENTS
         may_skip_pause = is_quick and version != self._version
         is_pausing = now < self._paused_until and not may_skip_pause
         if self._open or is_pausing:
             return
         self._version = version
+        self._wants_ended = wants_ended
         self._begin_round(now)
+
+    def _abandon_round(self) -> None:
+        """Let the next round begin at once."""
+        self._requests.abandon()
+        self._silent.update(address for address, is_expected in self._open.items() if not is_expected)
+        self._open = {}
+        self._paused_until = -math.inf
 
     def _begin_round(self, now: float) -> None:
         self._began_at = now
@@ -167,7 +184,8 @@ class LeaseQuery:
 
     def _request(self, address: Address, number: int, first: int) -> None:
         start_of_family = FIRST_SLOT if self._ipv6 else 0
-        self._send(address, ClientsRequest(number, first or start_of_family, reads_details=True))
+        request = ClientsRequest(number, first or start_of_family, reads_details=True, wants_ended=self._wants_ended)
+        self._send(address, request)
 
     def _accept(self, source: Address, reply: ClientsReply, first: int, now: float) -> int | None:
         """Store a page that was requested from ``first`` on. Returns the next cursor, END, or None for a bad page."""
@@ -218,11 +236,13 @@ class LeaseQuery:
             self._paused_until = now + max(MIN_PAUSE_S, PAUSE_FACTOR * (now - self._began_at))
 
     def _build_result(self) -> QueryResult:
-        """Combine this query's leases with earlier ones of unreachable nodes."""
+        """Combine this query's leases with earlier ones that it could not fetch, or did not ask for."""
         silent = self._silent | self._open.keys()
-        if silent and self.result is not None:
+        # Whoever has asked for the ended leases may still be reading the result, page by page.
+        keeps_ended = not self._wants_ended and self._began_at < self._ended_requested_at + RESULT_TTL_S
+        if (silent or keeps_ended) and self.result is not None:
             for reply in self.result.clients:
-                if reply.source in silent:
+                if reply.source in silent or (keeps_ended and reply.client.state in ENDED_STATES):
                     self._add_lease(reply)
         clients = tuple(self._clients[address] for address in sorted(self._clients))
         return QueryResult(self._began_at, clients, self._missing | dict.fromkeys(silent, "silent"), self._is_truncated)

@@ -9,6 +9,7 @@ import math
 from collections.abc import Callable
 from typing import Final
 
+from ...control_protocol.lease_counts import ENDED_STATES
 from ...core import Node
 from ...core.ipv6.holder import holder_key
 from ...core.pool import FIRST_SLOT
@@ -32,7 +33,7 @@ class LeaseResponder:
 
     def page(self, request: ClientsRequest, now: float) -> ClientsReply:
         """Return as many leases as fit in one message, and the start of the next page."""
-        leases, following = self._reported(request.first, now)
+        leases, following = self._reported(request.first, now, wants_ended=request.wants_ended)
         clients: list[Client] = []
         space = CLIENTS_BYTES
         for lease in leases:
@@ -46,7 +47,7 @@ class LeaseResponder:
             clients.append(client)
         return ClientsReply(request.number, tuple(clients), following or 0)
 
-    def _reported(self, first: int, now: float) -> tuple[list[StoredLease], int | None]:
+    def _reported(self, first: int, now: float, *, wants_ended: bool) -> tuple[list[StoredLease], int | None]:
         """Return a page of this node's own leases, and of those that it has renewed in their owner's stead.
 
         No other node could tell where the latter's clients are: the owner is silent, or the renewal was forwarded to
@@ -54,7 +55,11 @@ class LeaseResponder:
         """
         inspect = self._node.inspect
         ipv6 = first >= FIRST_SLOT
-        own, next_own = inspect.leases(first, _PAGE_LEASES, ipv6=ipv6)
+
+        def is_wanted(lease: StoredLease) -> bool:
+            return wants_ended or lease.state not in ENDED_STATES
+
+        own, next_own = inspect.leases(first, _PAGE_LEASES, is_wanted, ipv6=ipv6)
         silent = inspect.silent_nodes(now)
         if not silent and not inspect.is_mesh_node:
             return own, next_own

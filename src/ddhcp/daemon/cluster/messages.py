@@ -90,6 +90,7 @@ class ClientsRequest:
     number: int
     first: int
     reads_details: bool = False  # versions before 0.7 do not
+    wants_ended: bool = True  # versions before 0.12 send ended leases anyway
 
 
 @dataclass(slots=True, frozen=True)
@@ -391,7 +392,14 @@ def _read_clients(data: bytes, position: int, *, has_details: bool = False) -> t
 
 def _read_clients_request(data: bytes) -> ClientsRequest:
     number, first = _CLIENTS_REQUEST.unpack_from(data)
-    return ClientsRequest(number, first, reads_details=data.startswith(b"\1", _CLIENTS_REQUEST.size))
+    reads_details = data.startswith(b"\1", _CLIENTS_REQUEST.size)
+    omits_ended = data.startswith(b"\1", _CLIENTS_REQUEST.size + 1)
+    return ClientsRequest(number, first, reads_details, wants_ended=not omits_ended)
+
+
+def _write_clients_request(request: ClientsRequest) -> bytes:
+    switches = bytes((request.reads_details, not request.wants_ended))
+    return _CLIENTS_REQUEST.pack(request.number, request.first) + switches.rstrip(b"\0")
 
 
 def _write_clients_reply(reply: ClientsReply) -> bytes:
@@ -580,11 +588,7 @@ def _read_sightings_reply(data: bytes) -> SightingsReply:
 
 # Type byte, decoder and encoder of each message.
 _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any], bytes]]]] = {
-    ClientsRequest: (
-        1,
-        _read_clients_request,
-        lambda m: _CLIENTS_REQUEST.pack(m.number, m.first) + b"\1" * m.reads_details,
-    ),
+    ClientsRequest: (1, _read_clients_request, _write_clients_request),
     ClientsReply: (2, _read_clients_reply, _write_clients_reply),
     ReservationsDigest: (
         3,

@@ -197,6 +197,12 @@ class Requests(Generic[R]):
             self.fetch(peer, partial(send, peer), partial(accept, peer), now).then(partial(finish, peer))
         return result
 
+    def abandon(self) -> None:
+        """Drop the transfers that :meth:`fetch` has begun. They get no outcome, and their replies are ignored."""
+        self._open.clear()
+        self._queue.clear()
+        self._in_flight.clear()
+
     def handle_reply(self, source: Address, number: int, reply: R, now: float) -> None:
         """Pass a reply to the transfer that waits for it. Unsolicited and repeated replies are dropped."""
         if (sent_at := self._first_sent_at.pop((source, number), None)) is not None:

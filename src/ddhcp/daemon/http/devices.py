@@ -7,13 +7,15 @@ thread, and reads from the main loop in small pages.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Iterable
+from functools import partial
 from ipaddress import ip_address
 from itertools import islice
 from operator import itemgetter
 from typing import Final
 
-from ...control_protocol import client_ids, commands
+from ...control_protocol import client_ids, commands, replies
 from ...control_protocol.client_search import address_order, folded, less_complete, matcher
 from ...control_protocol.devices import Device, Devices, lease_identifiers, running
 from ...control_protocol.lease_counts import ENDED_STATES
@@ -21,15 +23,16 @@ from ..api.commands import API_VERSION
 from .queries import CLIENTS_TTL_S, ROWS_PER_STEP, Object, Queries, network_of
 
 MAX_DEVICES: Final = 100_000  # about 100 MB while a list is built
-MAX_NAMED: Final = 8  # addresses of a device whose DNS names are looked up
+MAX_NAMED: Final = 8  # addresses of a device whose DNS names and options are looked up
 SEARCH_TTL_S: Final = 5.0  # each key press is a search, so searches reuse the list for longer
+ENDED_TTL_S: Final = 100.0  # less than the time for which the daemon keeps the peers' ended leases
 
 
 # The filter for each value of the parameter "show". A device is listed if the result is true.
 SHOWN: Final[dict[str, Callable[[Device], object]]] = {
     "current": lambda device: device.current or device.hosts or device.denial or device.refusal,
     "leased": lambda device: device.current,
-    "reserved": lambda device: device.hosts,
+    "reserved": lambda device: any(host["address"] or host["why_not"] for host in device.hosts),
     "denied": lambda device: device.is_denied,
     "refused": lambda device: device.refusal,
     "ended": lambda device: device.leases and not device.current,
@@ -45,15 +48,19 @@ ORDERS: Final[dict[str, Callable[[Device], float | str | None]]] = {
 }
 
 
-async def _collect(queries: Queries, *, quick: bool = False, about: str | None = None) -> tuple[Devices, Object]:
+async def _collect(
+    queries: Queries, *, quick: bool = False, about: str | None = None, wants_ended: bool
+) -> tuple[Devices, Object]:
     """Return the devices, and the summary of which nodes have reported their leases.
 
     ``quick``: read only the first page of each source. ``about``: read only the rows of this address, identifier or
-    name.
+    name. ``wants_ended``: the peers' ended leases must be up to date too.
     """
     leases: list[Object] = []
     nodes = Object()
     for family in (4, 6):
+        if not quick:
+            await _ask_peers(queries, family, wants_ended=wants_ended)
         of_family, replied = await _leases(queries, family, quick=quick, about=about)
         leases += of_family
         nodes = less_complete(nodes, replied)
@@ -65,12 +72,19 @@ async def _collect(queries: Queries, *, quick: bool = False, about: str | None =
     return devices, nodes
 
 
+async def _ask_peers(queries: Queries, family: int, *, wants_ended: bool) -> None:
+    """Query the peers. Every list needs ended leases now and then, to tell when a reserved device was last heard."""
+    if not wants_ended:
+        await queries.cached(("ask-ended", family), ENDED_TTL_S, lambda: queries.ask_peers(family))
+    await queries.ask_peers(family, wants_ended=wants_ended)
+
+
 async def _leases(queries: Queries, family: int, *, quick: bool, about: str | None) -> tuple[list[Object], Object]:
     """Fetch the leases of one family. Only current ones count towards a limit; ended ones get the remaining room."""
     current: list[Object] = []
     ended: list[Object] = []
     replied = Object()
-    async for answer in queries.swarm_leases(family, quick=quick, about=about):
+    async for answer in queries.swarm_leases(family, quick=True, about=about):
         for row in answer["leases"]:
             (ended if row["state"] in ENDED_STATES else current).append(row)
         replied = answer["nodes"]
@@ -130,7 +144,10 @@ async def list_devices(
     """Return a filtered and sorted page of the devices of all nodes."""
     network = network_of(subnet) if subnet else None
     ttl_s = SEARCH_TTL_S if search else CLIENTS_TTL_S
-    known, nodes = await queries.cached(("devices", quick), ttl_s, lambda: queries.scan(_collect(queries, quick=quick)))
+    is_on_lan = not (await queries.status())["mesh_node"]  # where traffic is cheap
+    wants_ended = is_on_lan or show in ("ended", "all")
+    collect = partial(_collect, queries, quick=quick, wants_ended=wants_ended)
+    known, nodes = await queries.cached(("devices", quick, wants_ended), ttl_s, lambda: queries.scan(collect()))
     devices: Iterable[Device] = filter(SHOWN[show], sorted(known.by_id.values(), key=_has_left)[:MAX_DEVICES])
     if network is not None:
         devices = (
@@ -156,13 +173,14 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
     stands for one, gives the device with that MAC address. A client identifier gives exactly that client. Any other
     subject gives the device of its latest running lease, or else the device for which it is reserved.
     """
-    explained = await queries.explain(subject)
+    present = await _explain_if_present_in_mesh(queries, subject)
+    explained = present or await queries.explain(subject)
     # A row with "former_host" only sets aside the address of a removed reservation, and has no real client.
     leases = [each for each in (*explained["clients"], *explained["clients6"]) if not each.get("former_host")]
     latest = next(iter(running(leases)), None)
     # Read all rows that may be of the device, by the widest name that is known, and then pick the device among them.
     about = explained.get("mac") or (latest and _widest_name(latest)) or explained.get("duid") or subject
-    devices, _ = await queries.scan(_collect(queries, about=about))
+    devices, _ = await queries.scan(_collect(queries, about=about, wants_ended=present is None))
     is_about_mac = "mac" in explained  # the subject is a MAC address, or a name that stands for one
     leased_address = None if latest is None or is_about_mac else latest["address"]
     device = _pick(devices, subject, leased_address or about)
@@ -171,8 +189,18 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
         device = Device(about, unseen={"mac": explained.get("mac"), "duid": explained.get("duid")})
     if device is None:
         return {**explained, "device": None}
-    dns_names = await _dns_names(queries, device)
-    return {**explained, "device": device.as_json(), "proposal": device.proposal(), "dns_names": dns_names}
+    details = await _names_and_options(queries, device)
+    return {**explained, "device": device.as_json(), "proposal": device.proposal(), **details}
+
+
+async def _explain_if_present_in_mesh(queries: Queries, subject: str) -> replies.Explanation | None:
+    """Explain a subject that has a running lease, without fetching the ended leases of the whole mesh."""
+    if (await queries.status())["mesh_node"]:
+        with contextlib.suppress(ValueError):  # the name of an absent device is unknown so far
+            explained = await queries.explain(subject, wants_ended=False)
+            if running([*explained["clients"], *explained["clients6"]]):
+                return explained
+    return None
 
 
 def _pick(devices: Devices, subject: str, address_or_name: str) -> Device | None:
@@ -191,7 +219,10 @@ def _widest_name(lease: client_ids.Row) -> str:
     return str(lease["mac"] or lease["duid"]) if is_dhcp6 else client_ids.device_of(lease)
 
 
-async def _dns_names(queries: Queries, device: Device) -> list[str]:
+async def _names_and_options(queries: Queries, device: Device) -> Object:
     addresses = dict.fromkeys(each["address"] for each in (*device.current, *device.hosts) if each["address"])
     answers = [await queries.command(commands.EXPLAIN, subject=each) for each in islice(addresses, MAX_NAMED)]
-    return list(dict.fromkeys(each["dns_name"] for each in answers if "dns_name" in each))
+    return {
+        "dns_names": list(dict.fromkeys(each["dns_name"] for each in answers if "dns_name" in each)),
+        "options_by_address": {each["address"]: each["options"] for each in answers if "options" in each},
+    }

@@ -34,7 +34,7 @@ async def list_nodes(queries: Queries, *, search: str, sort: str, descending: bo
     status = await queries.status()
     family = node_table.counted_family(status)
     pause_s = min(MAX_PAUSE_S, max(MIN_PAUSE_S, PAUSE_PER_NODE_S * status["peers"]["known"]))
-    await queries.cached(("ask-nodes",), pause_s, lambda: queries.ask_peers(family))
+    await queries.cached(("ask-nodes",), pause_s, lambda: queries.ask_peers(family, wants_ended=False))
     counts = await queries.cached(("nodes",), COUNTS_TTL_S, lambda: _count_devices(queries, family))
     peers = await queries.command(commands.PEERS)
     rows = node_table.node_rows(status, peers["peers"], counts)

@@ -342,39 +342,21 @@ class Queries:
                 return
             after = answer["next"]
 
-    async def ask_peers(self, family: int) -> None:
+    async def ask_peers(self, family: int, *, wants_ended: bool = True) -> None:
         """Have the daemon query the peers for their leases, which a request without a cursor does, and wait."""
         for _ in range(PEER_POLLS):
-            answer = await self.command(commands.LEASES, everywhere=True, family=family, limit=1)
+            answer = await self.command(
+                commands.LEASES, everywhere=True, family=family, limit=1, fetch_ended=wants_ended
+            )
             if not answer["nodes"]["waiting"]:
                 return
 
-    async def explain(self, subject: str) -> replies.Explanation:
+    async def explain(self, subject: str, *, wants_ended: bool = True) -> replies.Explanation:
         """Explain how an address or client is served, and by which node."""
         try:
-            return await self.scan(explain(self, subject))
+            return await self.scan(explain(_Source(self, wants_ended=wants_ended), subject))
         except AmbiguousName as error:
             raise RequestError(str(error)) from None
-
-    # The next three methods make this object a ``Source`` for :func:`explain`.
-
-    async def local_explanation(self, subject: str) -> replies.LocalExplanation | Exception:
-        """Return this node's explanation, or the error with which it has rejected the subject."""
-        try:
-            return await self.command(commands.EXPLAIN, subject=subject)
-        except ValueError as error:
-            return error
-
-    async def leases_at(self, address: str, *, asks_peers: bool) -> list[Object]:
-        """Return the first IPv4 lease of any node from an address on."""
-        if asks_peers:
-            await self.ask_peers(4)
-        answer = await self.command(commands.LEASES, everywhere=True, after=address, limit=1)
-        return list(map(with_vendor, answer["leases"]))
-
-    async def leases_about(self, subject: str, family: int) -> list[Object]:
-        """Return the leases of all nodes that have an identifier or a name."""
-        return [row async for answer in self.swarm_leases(family, about=subject) for row in answer["leases"]]
 
     async def samples(self) -> Object:
         """Return the node's status samples of the last hour."""
@@ -387,6 +369,34 @@ class Queries:
             with contextlib.suppress(ValueError, KeyError, Busy, Unavailable):
                 self._samples.append(_sample(await self.status()))
             await asyncio.sleep(SAMPLE_EVERY_S)
+
+
+class _Source:
+    """What :func:`explain` reads. ``wants_ended``: the peers are asked for their ended leases too."""
+
+    def __init__(self, queries: Queries, *, wants_ended: bool) -> None:
+        self._queries = queries
+        self._wants_ended = wants_ended
+
+    async def local_explanation(self, subject: str) -> replies.LocalExplanation | Exception:
+        """Return this node's explanation, or the error with which it has rejected the subject."""
+        try:
+            return await self._queries.command(commands.EXPLAIN, subject=subject)
+        except ValueError as error:
+            return error
+
+    async def leases_at(self, address: str, *, asks_peers: bool) -> list[Object]:
+        """Return the first IPv4 lease of any node from an address on."""
+        if asks_peers:
+            await self._queries.ask_peers(4, wants_ended=self._wants_ended)
+        answer = await self._queries.command(commands.LEASES, everywhere=True, after=address, limit=1)
+        return list(map(with_vendor, answer["leases"]))
+
+    async def leases_about(self, subject: str, family: int) -> list[Object]:
+        """Return the leases of all nodes that have an identifier or a name."""
+        await self._queries.ask_peers(family, wants_ended=self._wants_ended)
+        pages = self._queries.swarm_leases(family, quick=True, about=subject)
+        return [row async for answer in pages for row in answer["leases"]]
 
 
 def network_of(text: str) -> IPv4Network | IPv6Network:
