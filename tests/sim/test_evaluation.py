@@ -14,7 +14,7 @@ from ddhcp.sim.evaluation.document import END, MARK, fill_readme, page
 from ddhcp.sim.evaluation.duplicates import FORGOTTEN_BLOCK, NO_SPLIT, OWNED_BLOCK, UNUSED_BLOCK
 from ddhcp.sim.evaluation.lived_in import service_figures
 from ddhcp.sim.evaluation.measurement import Grid, Measurement, measure
-from ddhcp.sim.evaluation.mesh import Mesh, Run
+from ddhcp.sim.evaluation.mesh import Mesh, MeshWithDisks, Run
 from ddhcp.sim.evaluation.scenarios import SCENARIOS
 
 
@@ -93,11 +93,12 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
     for seed, duplicates in enumerate((0, 700, 0)):
         run = replace(classic.run, kind="ours", seed=seed)
         results.append(replace(classic, run=run, figures=classic.figures | {"duplicates": duplicates}))
-        results.append(replace(classic, scenario="recipe", run=run, figures=classic.figures | {"duplicates": 0}))
+        results.append(replace(results[-1], scenario="disks-tight"))
+        results.append(replace(classic, scenario="disks", run=run, figures=classic.figures | {"duplicates": 0}))
     published = (Path(__file__).parents[2] / "README.md").read_text()
     readme = fill_readme(published.replace(MARK, f"{MARK} outdated"), results)
     assert "addresses given to two devices | 0 (700) |" in page(results, [])
-    assert re.search(r"to two devices \| 0 of 3 .*\n\| ... in a /27 \| 1 of 3 ", readme)
+    assert re.search(r"to two devices \| 0 of 3 .*\n\| ... with only a /27 to lease from \| 1 of 3 ", readme)
     assert "outdated" not in readme
     assert "median of 3 seeds" in " ".join(readme.split())
     assert readme.endswith(published.partition(END)[2])
@@ -127,6 +128,29 @@ def test_a_device_that_returns_after_its_lease_is_counted_apart() -> None:
     mesh.connect(sleeper, 1)
     mesh.run_for(200)
     assert (mesh.renumbered, mesh.renumbered_on_return, mesh.count_devices()) == (0, 1, 2)
+
+
+def test_a_change_after_a_move_across_a_split_is_counted_apart():
+    mesh = Mesh(Run("classic", 2, clients=2), pool_prefix_len=17)
+    mesh.start()
+    mesh.populate()
+    earlier, later = mesh.clients_at(0)
+    mesh.connect(earlier, 1)
+    mesh.run_for(10)
+    mesh.split([0], 1000)
+    mesh.connect(later, 1)
+    mesh.run_for(400)
+    assert (mesh.renumbered, mesh.renumbered_across) == (2, 1)
+
+
+@pytest.mark.parametrize(("model", "leases"), [(Mesh, 0), (MeshWithDisks, 4)])
+def test_only_a_node_with_a_disk_boots_with_its_leases(model, leases):
+    mesh = model(Run("ours", 1))
+    mesh.start()
+    mesh.populate()
+    mesh.crash(0)
+    mesh.boot(0)
+    assert len(list(mesh.hosts[0].node.leases())) == leases
 
 
 def test_every_mesh_of_ddhcp_alone_has_a_key() -> None:

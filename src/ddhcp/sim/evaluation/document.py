@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 from ... import __version__
-from . import projection
+from . import move, projection
 from .duplicates import NO_SPLIT, OWNED_BLOCK
 from .measurement import COMPARED, TITLES, Measurement, select, values
 from .scenarios import RECIPE_PREFIX_LEN
@@ -29,8 +29,9 @@ _LIVED_IN = {  # the row title of each figure
     **{cause: f"... {cause}" for cause in _AVOIDABLE},
     "duplicate seconds": "address-seconds with two devices",
     "minutes offline": "time without an address, minutes of all devices",
-    "renumbered": "address changes of connected devices",
-    "renumbered on return": "... and of devices that return after their lease",
+    "renumbered across a split": "address changes of devices that move across a split",
+    "renumbered otherwise": "... of all other connected devices",
+    "renumbered on return": "... of devices that return after their lease",
     "long waits": "waits above 10 s",
     "median wait": "median wait, s",
     "longest wait": "longest wait, s",
@@ -38,7 +39,16 @@ _LIVED_IN = {  # the row title of each figure
     "packets": "packets a second",
     "bytes": "bytes a second between servers",
 }
-_HEADLINES = ("minutes offline", "long waits", "renumbered", "renumbered on return", "bytes")
+_HEADLINES = ("minutes offline", "long waits", *(figure for figure in _LIVED_IN if "renumbered" in figure), "bytes")
+_MOVE = {  # the column title of each figure
+    "duplicates": "addresses given to two devices",
+    move.FIRST: "address changes: first node",
+    move.LATER: "later nodes",
+    move.ROLLBACK: "rollback",
+    move.EDGE: "from .0 or .255",
+}
+_WITH_DISKS = "ddhcp, with disks"
+_CENTRAL = "one central server (model)"
 _EVENTS = (  # scenario, figure, title
     ("life-cycle", "packets", "life cycle packets a second: no clients, no changes"),
     ("renewals", "bytes", "bytes a second while devices only renew"),
@@ -75,8 +85,8 @@ a model of the C daemon; the others run the daemon's core, without management me
 `make evaluation` writes this page, and no figure depends on the machine. `bench/RESULTS.md` has the counts of
 real daemons, and larger simulated meshes.
 
-Nodes are diskless, and have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), leases of 300 s and {clients}
-devices each. Unless stated, the pool is the power of two nearest to four times the devices and spare leases.
+Nodes have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), leases of 300 s and {clients} devices each.
+Unless stated, nodes are diskless, and the pool is the power of two nearest to four times the devices and spare leases.
 Traffic is that between all nodes, in Ethernet frames. A multicast counts once, although every radio repeats it.
 Cells give the median of {seeds}, and in brackets the worst, if that differs.
 Meshes of ddhcp alone have a key, as after `ddhcp init --mesh`.
@@ -91,12 +101,13 @@ Meshes of ddhcp alone have a key, as after `ddhcp init --mesh`.
 * Four islands last 1, 5, 25 and 120 minutes. Devices also roam to and from them.
 
 A wait lasts from connecting, or from losing the address, until the ACK. A device whose lease still runs has an address
-while it waits. Address changes are events, so one device may count several times; most follow a move to or from an
-island. The two rows below "addresses given to two devices" count the avoidable duplicates. The others arose across a
+while it waits. Address changes are events, so one device may count several times.
+The two rows below "addresses given to two devices" count the avoidable duplicates. The others arose across a
 split, in a block that was unused or that a reboot made look unused. Other seeds can give a higher worst count.
 
 ### In the recipe's pool
 
+The recipe's nodes have disks.
 The central server is a model that never fails, forgets no device, and is out of reach only from islands. An island's
 devices need their addresses only to reach each other, or an uplink on that island. The devices' own DHCP packets,
 which cross the mesh to a central server, are not counted.
@@ -112,9 +123,17 @@ In the column "routers", each node sets its clock forward, by an hour or by 200 
 
 ![The mean wait against loss](../images/evaluation-latency.svg)
 
+## The move from classic nodes
+
+The same mesh begins with classic nodes in the recipe's pool. One node is [replaced](../how-to/classic-swarm.md) every
+{step_s:.0f} s. Halfway, the first is rolled back, and at the end replaced again. Devices roam; nothing else fails.
+
+{move}
+
 ## Single events
 
-No packet is lost.
+No packet is lost, and the meshes are young. A node that keeps the addresses of absent devices costs
+several times as much for a reboot, also in the projection below.
 
 * A lease: all traffic of the three minutes in which the devices arrive, divided by their number.
 * A reboot or death: what the node sends, and what the others send more than without the event, in 2 or 20 minutes.
@@ -153,6 +172,8 @@ def page(results: _Results, campaigns: Sequence[str]) -> str:
         recipe=_lived_in_table(_recipe_columns(results)),
         tight=_tight_pool(results),
         lived_in=_lived_in_table(_all_columns(results)),
+        step_s=move.STEP_S,
+        move=_move_table(results),
         events=_events_table(results),
         by_type=_types_table(results),
         projected=_projection_table(results),
@@ -165,16 +186,23 @@ def fill_readme(text: str, results: _Results) -> str:
     before, _, rest = text.partition(MARK)
     if END not in rest:
         return text
-    columns = {title: runs for title, runs in _recipe_columns(results).items() if title != TITLES["mixed"]}
+    central = select(results, "central")
+    columns = {"ddhcp": select(results, "disks"), "ddhcpd": select(results, "recipe", kind="classic")}
+    columns[_CENTRAL] = central
     rows = [[_LIVED_IN[figure], *(_cell(values(runs, figure)) for runs in columns.values())] for figure in _HEADLINES]
     rows.append(["runs that gave an address to two devices", *map(_runs_with_duplicate, columns.values())])
-    tight = columns | _all_columns(results)  # the pool's size does not matter to the central server
-    rows.append([f"... in a {_tight_pool(results)}", *(_runs_with_duplicate(tight[title]) for title in columns)])
+    # The pool's size does not matter to the central server.
+    tight = [select(results, "disks-tight"), select(results, "lived-in", kind="classic", loss=0.0), central]
+    rows.append([f"... with only a {_tight_pool(results)} to lease from", *map(_runs_with_duplicate, tight)])
+    mixed = _runs_with_duplicate(select(results, "recipe", kind="mixed"))
     note = (
         f"This is a [simulation](docs/development/evaluation.md) of ddhcp {_version(results)} through three hours of "
-        f"reboots, power cuts and islands, in the recipe's /{RECIPE_PREFIX_LEN}. {_extent(results)} Classic ddhcpd is "
-        "a model too, and the central server never fails. Bytes leave out management messages. "
-        f"Cells give the median of {_seeds(results)}, and in brackets the worst."
+        f"reboots, power cuts and splits. {_extent(results)} As in the mesh guide, they lease from a "
+        f"/{RECIPE_PREFIX_LEN}, and ddhcp's nodes have disks. ddhcpd is a model of Freifunk's C daemon. "
+        "The central server never fails; it changes no address because it serves nobody beyond a split. "
+        "Bytes leave out the dashboard and the shared configuration. "
+        f"Cells give the median of {_seeds(results)}, and in brackets the worst. "
+        f"In a diskless mesh that is half ddhcp and half ddhcpd, {mixed} runs gave an address to two devices."
     )
     table = _table(["a mesh", *columns], rows)
     return "\n\n".join([before + MARK, table, textwrap.fill(note, _WIDTH), END + rest.partition(END)[2]])
@@ -190,8 +218,9 @@ def _tight_pool(results: _Results) -> str:
 
 def _recipe_columns(results: _Results) -> dict[str, list[Measurement]]:
     """Return the runs in the recipe's pool by the title of their column."""
-    columns = {title: select(results, "recipe", kind=kind) for kind, title in TITLES.items()}
-    columns["one central server (model)"] = select(results, "central")
+    columns = {_WITH_DISKS: select(results, "disks")}
+    columns |= {title: select(results, "recipe", kind=kind) for kind, title in TITLES.items()}
+    columns[_CENTRAL] = select(results, "central")
     return {title: runs for title, runs in columns.items() if runs}
 
 
@@ -213,7 +242,7 @@ def _seeds(results: _Results) -> str:
 
 def _all_columns(results: _Results) -> dict[str, list[Measurement]]:
     """Return the runs in the tight pool by the title of their column."""
-    columns = {}
+    columns = {_WITH_DISKS: select(results, "disks-tight")}
     for loss in _losses(results):
         suffix = f", {loss:.0%} loss" if loss else ""
         for kind, title in TITLES.items():
@@ -230,6 +259,13 @@ def _lived_in_table(columns: dict[str, list[Measurement]]) -> str:
 def _runs_with_duplicate(runs: _Results) -> str:
     counts = values(runs, "duplicates")
     return f"{sum(map(bool, counts))} of {len(counts)}"
+
+
+def _move_table(results: _Results) -> str:
+    runs = select(results, "move")
+    each = ["a move", *(_cell(values(runs, figure)) for figure in _MOVE)]
+    together = [f"all {len(runs)} together", *(_number(sum(values(runs, figure))) for figure in _MOVE)]
+    return _table(["", *_MOVE.values()], [each, together])
 
 
 def _events_table(results: _Results) -> str:

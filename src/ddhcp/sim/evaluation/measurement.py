@@ -18,7 +18,12 @@ from .scenarios import SCENARIOS
 COMPARED = ("ours", "classic")  # the kinds that run every scenario
 KEYED = "ours"  # the kind with a key; classic nodes can have none
 TITLES = {"ours": "ddhcp", "classic": "classic", "mixed": "mixed"}
-LIVED_IN = ("lived-in", "recipe", "central", "routers")  # the scenarios that play the same events
+_WITHOUT_LOSS = {  # by kind: the further scenarios of the lived-in mesh
+    "ours": ("recipe", "disks", "disks-tight", "central", "routers"),
+    "classic": ("recipe",),
+    "mixed": ("recipe", "move"),
+}
+LIVED_IN = {"lived-in"}.union(*_WITHOUT_LOSS.values())
 MEDIUM_NODES = 40
 
 
@@ -51,7 +56,7 @@ class Grid:
             for loss in losses:
                 for seed in self.seeds:
                     yield "lived-in", self._run(kind, self.lived_in_nodes, loss, seed)
-            for name in ("recipe", "central", "routers") if kind == "ours" else ("recipe",):
+            for name in _WITHOUT_LOSS[kind]:
                 for seed in self.seeds:
                     yield name, self._run(kind, self.lived_in_nodes, 0.0, seed)
             if kind in COMPARED:

@@ -66,8 +66,7 @@ class Run:
 class Mesh(Simulation):
     """A mesh of routers without disks, which a scenario drives. ``changes`` replace fields of the run's setup.
 
-    ``renumbered``: how often a device got another address, although it had not let its lease end while it was off.
-    ``renumbered_on_return``: how often that happened to a device that had.
+    ``renumbered_on_return``: how often a device got another address after its lease had ended while it was off.
     ``renumbered_across``: the part of ``renumbered`` in which the device had moved across a split since its last ACK.
     """
 
@@ -79,7 +78,7 @@ class Mesh(Simulation):
             for host in self.ddhcp_hosts():
                 host.reconfigure(replace(host.config, keys=KeyRing(key, (key,))))
         self.splits: list[Split] = []
-        self.renumbered = 0
+        self.lost_addresses: list[int] = []  # the former address in each change that ``renumbered`` counts
         self.renumbered_on_return = 0
         self.renumbered_across = 0
         self._crossed: set[bytes] = set()  # the hardware addresses that have moved across a split since their last ACK
@@ -197,6 +196,11 @@ class Mesh(Simulation):
 
     # --- what the devices notice ------------------------------------------------------------------
 
+    @property
+    def renumbered(self) -> int:
+        """How often a device got another address, although it had not let its lease end while it was off."""
+        return len(self.lost_addresses)
+
     def waits_s(self) -> list[float]:
         """Return the sorted waits for an ACK, including those that a device gave up and those that still last."""
         return sorted([*self._waits_s, *(self.now - since for since in self._waiting_since.values())])
@@ -221,7 +225,7 @@ class Mesh(Simulation):
             self._returning.remove(client.chaddr)
             self.renumbered_on_return += former != client.address
         elif former != client.address:
-            self.renumbered += 1
+            self.lost_addresses.append(former)
             self.renumbered_across += client.chaddr in self._crossed
             self.note(f"c{client.number} is renumbered at n{host.number}, from {as_text(former)}")
         self._crossed.discard(client.chaddr)

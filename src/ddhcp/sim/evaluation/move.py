@@ -12,7 +12,7 @@ from .mesh import Mesh, Run
 FIRST = "renumbered by the first replacement"
 LATER = "renumbered by later replacements"
 ROLLBACK = "renumbered by the rollback"
-BEFORE = "renumbered before the move"
+EDGE = "renumbered from .0 or .255"  # ddhcpd leases these addresses, and ddhcp does not
 STEP_S = 400.0  # longer than a lease, so that each address change counts for the step that has caused it
 PAUSE_S = 2.0  # between one daemon's end and the other's start
 
@@ -38,10 +38,11 @@ def move(run: Run, **changes: object) -> dict[str, float]:
     first, *others = mesh.stream("move").sample(range(run.nodes), run.nodes)
     steps = [(FIRST, first), *((LATER, node) for node in (*others, first))]
     steps.insert(len(steps) // 2, (ROLLBACK, first))
-    renumbered = {BEFORE: mesh.renumbered, FIRST: 0, LATER: 0, ROLLBACK: 0}
+    renumbered = dict.fromkeys((FIRST, LATER, ROLLBACK, EDGE), 0)
     for figure, node in steps:
         before = mesh.renumbered
         exchange(mesh, node)
         mesh.run_for(STEP_S)
-        renumbered[figure] += mesh.renumbered - before
+        for address in mesh.lost_addresses[before:]:
+            renumbered[EDGE if address % 256 in (0, 255) else figure] += 1
     return service_figures(mesh) | renumbered

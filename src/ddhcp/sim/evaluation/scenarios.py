@@ -12,7 +12,8 @@ from ...core.config import DEFAULT_BLOCK_BITS
 from . import single_events
 from .central import CentralServer
 from .lived_in import SHORT, lived_in, routers
-from .mesh import Run
+from .mesh import MeshWithDisks, Run
+from .move import move
 from .slow_router import slow_reboot
 
 RECIPE_PREFIX_LEN = 17  # the pool of the mesh guide's recipe
@@ -20,6 +21,9 @@ RECIPE_PREFIX_LEN = 17  # the pool of the mesh guide's recipe
 SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "lived-in": lived_in,
     "recipe": partial(lived_in, pool_prefix_len=RECIPE_PREFIX_LEN),
+    "disks": partial(lived_in, model=MeshWithDisks, pool_prefix_len=RECIPE_PREFIX_LEN),
+    "disks-tight": partial(lived_in, model=MeshWithDisks),
+    "move": partial(move, pool_prefix_len=RECIPE_PREFIX_LEN),
     "central": partial(lived_in, model=CentralServer, pool_prefix_len=RECIPE_PREFIX_LEN),
     "routers": routers,
     "short": partial(routers, plan=SHORT),
