@@ -132,6 +132,10 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
             # Whether the other gateways name themselves too is unknown here; ``check`` asks them.
             names_itself = told.routers == told.dns_servers == [gateway_address(subnet, site.links)]
             yield from _about_options(subnet, told, {} if names_itself else site.servers)
+        elif subnet.network in configured and reach.told(subnet).lacks_router:
+            # No review runs when the subnet's interface appears, and what will be detected there is still unknown.
+            reason = "its clients get no router, unless their server is the router or uses one there; set routers"
+            yield Problem(reason, configured[subnet.network].place)
         if site.servers and subnet.network in configured:
             yield from _about_servers(settings, configured[subnet.network], addresses)
 

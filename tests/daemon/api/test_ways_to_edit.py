@@ -88,6 +88,14 @@ def test_networks_with_a_subnet_limit_new_devices_without_a_warning(attic):
     assert "warning" not in attic.ctl("config", "set", f"new-device-subnets=192.168.0.0/16,{HOME}0/24,{PREFIX}/48")
 
 
+@pytest.mark.parametrize(("routers", "is_warned"), [("", True), ("10.20.0.1", False)])
+def test_a_new_subnet_without_a_router_is_warned_of_before_its_interface_exists(attic, routers, is_warned):
+    attic.ctl("config", "set", f"routers={HOME}1")
+    values = {"network": "10.20.0.0/24", "ranges": "10.20.0.100-10.20.0.199", "routers": routers}
+    warnings = attic.ask("set-entry", form="subnet", values=values, dry_run=True)["warnings"]
+    assert any("10.20.0.0/24: its clients get no router" in each for each in warnings) == is_warned
+
+
 def test_a_global_range_moves_that_of_its_subnet(network, attic):
     assert f"subnet {GUESTS}0/24" in attic.ctl("config", "set", f"ranges={GUESTS}200-{GUESTS}209")
     network.pass_time(30)
