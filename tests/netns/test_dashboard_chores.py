@@ -180,6 +180,9 @@ def test_a_refused_device_is_reserved_from_the_list(pair, page):
     assert not pair.switch.lease([client], 1)
     go(page, "devices?show=refused")
     expect(device_row(page, "thermostat")).to_contain_text(f"No address in {LAN}: its subnet's ranges are only for")
+    page.get_by_role("link", name="thermostat").click()
+    expect(page.locator("#decisions .reasons")).to_be_visible()
+    page.go_back()
     change(page, "Reserve for thermostat", {"address": "192.168.1.61"})
     pair.reboot_into(client, "192.168.1.61")
 
@@ -257,10 +260,43 @@ def test_a_device_gets_a_name_and_keeps_its_address(pair, page, name):
     assert "porch" not in pair.shared()
 
 
+def test_a_newcomer_names_and_reserves_a_device_and_adds_a_vlan_on_a_phone(pair, browser, page):
+    client = pair.lease("sonos")
+    address = dotted(client.address)
+    pair.wait_for(f"devices/{client.id}", "'leased'")
+    with visit(browser, f"{URL}#token={pair.token}", PHONE) as phone:  # this token has no name, and none is typed
+        go(phone, "devices/sonos")
+        facts = [re.compile("left"), re.compile("attic|cellar"), ROUTER, *addresses(client, c.OPT_DNS)]
+        expect(phone.locator("#leases dd")).to_have_text(facts)
+        expect(phone.locator("#decisions .reasons")).to_be_hidden()
+        offer = review(phone, "Set name", {"hostname": "Zoë's speaker"})
+        expect(offer).to_contain_text(re.compile("Host name: zoes-speaker.*Label: Zoë's speaker"))
+        expect(confirm(phone)).to_contain_text("Name saved")
+        expect(phone.locator("h1")).to_have_text("Zoë's speaker")
+        go(phone, "devices")
+        assert phone.locator("#notice").count() == 0
+        go(page, "devices")
+        expect(device_row(page, "Zoë's speaker").get_by_role("button")).to_have_text("Reserve")
+
+        phone.go_back()
+        expect(review(phone, "Reserve")).to_contain_text(address)
+        expect(phone.get_by_role("textbox", name="MAC address")).to_be_in_viewport(ratio=1)
+        confirm(phone)
+
+        pair.attic.run(f"ddhcpctl config set routers={ROUTER}")
+        go(phone, "subnets")
+        press(phone, "Add subnet")
+        for network in ("", "10.20.0.0/24"):
+            fill(phone, {"network": network})
+            expect(phone.locator('[name="routers"]')).to_have_attribute("placeholder", re.compile("^none"))
+        press(phone, "Review")
+        expect(phone.get_by_text("its clients get no router")).to_be_in_viewport()
+
+
 def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
     client = pair.lease("beamer")
     pair.wait_for(f"devices/{client.id}", "'leased'")
-    page.get_by_role("link", name="Devices").click()
+    page.get_by_role("link", name="Devices", exact=True).click()
     page.get_by_label("Search devices").fill("beamer")
     expect(page.get_by_role("row").filter(has_text="beamer")).to_contain_text(re.compile(r"\d[dhms] left"))
     page.get_by_role("link", name="beamer", exact=True).click()
@@ -486,7 +522,6 @@ def test_the_text_shows_errors_at_their_lines_and_overwrites_nothing(pair, page)
     expect(editor).to_have_value(re.compile("ntp-servers"))
 
 
-@pytest.mark.repetition
 def test_the_log_names_the_person_and_a_backup_returns(pair, browser, page, tmp_path):
     with visit(browser, f"{URL}#token={pair.token}") as unnamed:
         go(unnamed, "settings")
@@ -531,7 +566,6 @@ def second_pair(browser, tmp_path):
         yield switch, roof, garage, token, resources.enter_context(visit(browser, printed["dashboard"]))
 
 
-@pytest.mark.repetition
 def test_concurrent_edits_are_resolved_and_a_dead_partner_is_declared_down_and_retired(second_pair):
     switch, roof, garage, token, page = second_pair
     garage.run("nft -f /dev/stdin", given=PARTITION)
@@ -600,9 +634,10 @@ def show(page, path, loaded):
 def test_every_page_is_accessible_fits_a_phone_and_keeps_text_as_text(page, pages):
     def check(name):
         for scheme, size in (("light", DESKTOP), ("dark", PHONE)):
-            page.emulate_media(color_scheme=scheme)
+            page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
             page.set_viewport_size(size)
             expect(page.locator("html")).to_have_attribute("data-theme", scheme)
+            page.evaluate("document.getAnimations().forEach((each) => each.finish())")  # fading text lacks contrast
             found = page.evaluate("axe.run({resultTypes: ['violations']}).then(results => results.violations)")
             serious = [x for x in found if x["impact"] in ("serious", "critical")]
             assert [(x["id"], x["nodes"][0]["html"]) for x in serious] == [], (name, scheme)

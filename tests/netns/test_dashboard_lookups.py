@@ -28,7 +28,7 @@ def test_counts_past_holders_and_changes_after_a_device_has_left(lived_in: Lived
     server.json("label", "tv", MARKUP)
     listed = server.json("leases", "--state", "leased")
     with chromium() as browser, visit(browser, url) as page:
-        expect(page.locator(".card .big").first).to_have_text(str(len(listed["clients"] + listed["clients6"])))
+        expect(page.locator("#lease-total strong")).to_have_text(str(len(listed["clients"] + listed["clients6"])))
         home = [row["reserved"] for row in listed["clients"] if row["address"].startswith("192.168.1.")]
         usage = f"{home.count(False)} of 47 used, plus {home.count(True)} reserved"
         expect(page.locator("#subnets tr", has_text="192.168.1.0/24")).to_contain_text(usage)

@@ -9,22 +9,28 @@ import re
 import pytest
 from playwright.sync_api import expect
 
+from ddhcp.core import dotted
 from ddhcp.testbed.dhcpclient import DhcpClient
-from support.browser import chromium, press, visit
-from support.hosts import Switch
+from ddhcp.testbed.waiting import wait_until
+from support.browser import LAPTOP, chromium, press, visit
+from support.hosts import TIMEOUT_S, Switch
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 GARAGE = "http://192.168.9.3:8067/"
 
 
-def test_the_page_shows_servers_and_arrivals_and_leads_to_the_survivor(isolated, tmp_path):
+def test_the_page_shows_servers_and_arrivals_and_the_survivor_shows_the_failover(isolated, tmp_path):
     with contextlib.ExitStack() as resources:
         switch = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", "192.168.9.1")))
         roof, garage = switch.host("roof", "192.168.9.2"), switch.host("garage", "192.168.9.3")
         printed = roof.json("ddhcp init")
+        phones = [DhcpClient(bytes((2, 0, 0, 0, 7, n)), random.Random(n), hostname=b"phone-%d" % n) for n in range(16)]
+        first, *others = phones[:5]
+        assert switch.lease([first, *others])  # these have their leases from roof
         garage.run(printed["join_command"])
-        page = resources.enter_context(visit(resources.enter_context(chromium()), printed["dashboard"]))
+        browser = resources.enter_context(chromium())
+        page = resources.enter_context(visit(browser, printed["dashboard"], LAPTOP))
         asked = []
         page.on("request", lambda request: asked.append(request.url))
         expect(page.locator(".tile strong")).to_have_text(["garage", "roof"])
@@ -32,15 +38,11 @@ def test_the_page_shows_servers_and_arrivals_and_leads_to_the_survivor(isolated,
         press(page, "Check now")
         expect(page.locator("main .pill")).to_have_text("Redundant")
 
-        phones = [DhcpClient(bytes((2, 0, 0, 0, 7, n)), random.Random(n), hostname=b"phone-%d" % n) for n in range(4)]
-        assert switch.lease(phones)
-        leases = page.locator(".card").first
-        expect(leases.locator(".big")).to_have_text("4")
-        assert "0 to 4 in the last" in leases.inner_text()
-        expect(page.locator("#latest p")).to_have_text([re.compile(r"got 192\.168\.9\.\d+ from (roof|garage)")] * 4)
-        assert not [url for url in asked if re.search(r"/v1/(nodes|devices|clients(?!\?quick))", url)], (
-            "these ask peers"
-        )
+        assert switch.lease(phones[5:])
+        expect(page.locator("#lease-total")).to_have_text("16 leases")
+        expect(page.locator("#latest p")).to_have_text([re.compile(r"got 192\.168\.9\.\d+ from (roof|garage)")] * 5)
+        page.get_by_text("Charts of the last hour").click()
+        expect(page.locator(".card").first).to_contain_text(" to 16 in the last")
 
         roof.close()
         expect(page.locator("#offline")).to_contain_text("Everything below is old")
@@ -52,3 +54,22 @@ def test_the_page_shows_servers_and_arrivals_and_leads_to_the_survivor(isolated,
         press(page, "Sign in")
         expect(page.locator("[data-state=missing] strong")).to_have_text("roof")
         expect(page.locator("[data-kind=lost] strong")).to_have_text("roof")
+
+        address = dotted(first.address)
+        assert switch.lease([first])
+        expect(page.locator("[data-kind=kept] p")).to_have_text(f"roof → garage, kept {address}")
+        expect(page.locator("[data-state='this node'] .device").first).to_contain_text(address)
+        assert switch.lease(others)
+        page.reload()
+        expect(page.locator("#latest p")).to_have_text([re.compile("roof → garage, kept")] * 4 + ["contact lost"])
+        expect(page.locator("#problems")).to_contain_text("Server missing")
+        expect(page.locator("main")).not_to_contain_text(re.compile("interrupted|unreachable"))
+
+        def shows_free_here():
+            (subnet,) = garage.json("ddhcpctl subnets")["subnets"]
+            return page.locator("#free-total strong").inner_text().rstrip("+") == str(subnet["free_here"])
+
+        wait_until(shows_free_here, TIMEOUT_S, "the survivor's own free addresses")
+        for part in ("#service", "#verdict", "#stop", ".totals", ".tiles", "#latest"):
+            expect(page.locator(part)).to_be_in_viewport(ratio=1)
+        assert not [url for url in asked if re.search(r"/v1/(nodes|devices|clients)", url)], "these scan or ask peers"

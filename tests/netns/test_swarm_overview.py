@@ -115,7 +115,7 @@ def test_any_dashboard_shows_every_client_and_its_node(deployment: Deployment, p
     reserve_without_a_key(deployment, pages[0], address)
     deployment.mesh.nodes[2].process.kill()
     deployment.mesh.nodes[2].process.wait()
-    expect(pages[0].locator("#missing")).to_contain_text("yard is not responding")
+    expect(pages[0].locator("#missing")).to_contain_text("yard is missing")
     pages[0].get_by_label("Search devices").fill("yard-3")
     expect(device_row(pages[0], "yard-3")).to_have_count(1)  # cached from the dead node
 

@@ -14,6 +14,7 @@ FLAGS = (
 )  # fmt: skip
 PATIENCE_MS = 40_000
 DESKTOP, PHONE = {"width": 1280, "height": 900}, {"width": 390, "height": 844}
+LAPTOP = {"width": 1366, "height": 768}
 # The page's own listeners of "hashchange" run first, so the rendering that they queue precedes this timer.
 _NAVIGATE = """hash => new Promise((resolve) => {
   if (new URL(hash, location).hash === location.hash) resolve();

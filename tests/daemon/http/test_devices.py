@@ -108,3 +108,21 @@ def test_every_search_finds_the_same_device(lived_in):
         assert [row["address"] for row in here + server.json("leases", words)["clients"]] == [address] * 2
         (row,) = json.loads(server.http(f"/api/v1/devices?search={text}"))["devices"]
         assert row["addresses"] == [address]
+
+
+@pytest.mark.slow
+def test_a_device_with_a_name_and_options_is_not_reserved_and_shows_its_own_dns_server(lived_in):
+    server = lived_in.servers[0]
+    laptop = lived_in.residents.devices["laptop"].mac.hex(":").upper()
+    values = {"mac": laptop, "hostname": "porch", "options": {"dns-servers": "9.9.9.9"}}
+    server.ask("set-entry", form="reservation", values=values)
+    assert laptop not in server.http("/api/v1/devices?show=reserved")
+
+    def given(subject):
+        (options,) = json.loads(server.http(f"/api/v1/devices/{subject}"))["options_by_address"].values()
+        return options
+
+    assert given(laptop) == {"routers": ["192.168.1.1"], "dns_servers": ["9.9.9.9"], "unless_in": []}
+    assert given("guest1") == {"routers": [f"{GUESTS}1"], "dns_servers": ["192.168.1.53"], "unless_in": []}
+    server.ask("set-entry", form="class", key="class phones", values={"options": {"routers": '""'}})
+    assert given("phone")["unless_in"] == ["phones"]  # a lease does not record the vendor class

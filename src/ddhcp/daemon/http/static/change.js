@@ -3,7 +3,7 @@
 import { send } from "./api.js";
 import { refresh } from "./data.js";
 import { Difference, totals } from "./difference.js";
-import { count, duration, nodeName, plain, plural, shortList } from "./format.js";
+import { count, duration, nodeName, plain, plural, serverState, shortList } from "./format.js";
 import { Dialog, Prose, showNotice } from "./parts.js";
 import { askForToken, keepPerson, session } from "./session.js";
 import { html, shared, useEffect, useRef, useState } from "./view.js";
@@ -48,7 +48,7 @@ function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocke
 function report(done, answer) {
   const { nodes: { confirmed = [], unconfirmed = [] } = {}, superseded = [] } = answer;
   const notes = confirmed.filter((node) => node.note).map((node) => `${nodeName(node)}: ${node.note}`);
-  const missing = unconfirmed.map((node) => `${nodeName(node)} (${node.note ?? UNCONFIRMED[node.why] ?? node.why})`);
+  const missing = unconfirmed.map((node) => `${nodeName(node)} (${node.note ?? UNCONFIRMED[node.why] ?? serverState(node.why)})`);
   const warnings = [
     missing.length && `Not confirmed by ${shortList(missing)}.`,
     notes.length && `${shortList(notes)}.`,
@@ -99,7 +99,7 @@ async function attempt(change, request, review) {
 
 function Change({ change }) {
   const { person, caller } = session.use();
-  const [{ review, error, isBusy }, setState] = useState({});
+  const [{ review, error, isBusy, isRequested }, setState] = useState({});
   const [asksForName] = useState(!person && !caller.named && !change.isImmediate);
   const [form, outcome, latest] = [useRef(), useRef(), useRef(0)];
   const isOpen = () => current.get() === change;
@@ -115,11 +115,11 @@ function Change({ change }) {
     try {
       const result = await attempt(change, await change.request(data), review);
       if (result.answer) {
-        report(change.done, result.answer);
         close();
         change.onDone?.(result.answer, data);
+        report(change.done, result.answer); // after onDone, which may open another page
         refresh(true);
-      } else if (number === latest.current) setState(result);
+      } else if (number === latest.current) setState({ ...result, isRequested: Boolean(event) });
     } catch (failure) {
       if (failure.status === 401) askForToken(false);
       if (failure.problems && change.onProblems) {
@@ -140,10 +140,12 @@ function Change({ change }) {
   useEffect(() => {
     if (!change.isImmediate && (change.isReady || !change.fields)) submit();
   }, []);
+  // A dialog that opens with a harmless review stays at its top.
   useEffect(() => {
     const wrong = form.current.querySelector("[aria-invalid]");
+    const hasWarning = outcome.current.querySelector(".warning");
     if (wrong) wrong.focus();
-    else if (review || error) outcome.current.scrollIntoView({ block: "start" });
+    else if (error || isRequested || hasWarning) outcome.current.scrollIntoView({ block: "nearest" });
   }, [review, error]);
   const isFinal = change.isImmediate || review;
   const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0 || review?.clients_at_risk > 0 || review?.warnings?.length > 0);
@@ -152,7 +154,7 @@ function Change({ change }) {
       <form ref=${form} onSubmit=${submit} onInput=${onInput}>
         <p class="quiet"><${Prose} text=${change.help} /></p>
         ${change.fields?.(error)}
-        ${asksForName && html`<${Input} label="Your name, for the change log" name="person" required pattern=".*\\S.*" maxlength="64" />`}
+        ${asksForName && html`<${Input} label="Your name, for the change log" name="person" placeholder="optional" maxlength="64" />`}
         <div ref=${outcome} class="outcome">
           <div id="review" role="status">${review && html`<${Review} answer=${review} />`}</div>
           <p class="error" role="alert">${error?.split("\n").map(plain).join("\n")}</p>

@@ -24,7 +24,7 @@ export const refreshFrequent = () => pollers.forEach((everyMs, request) => every
 document.addEventListener("visibilitychange", () => refresh(false));
 
 // Calls onResult({data}) or onResult({error}) while the page is visible. Returns the function that ends it.
-export function poll(load, onResult, { everyMs = EVERY_MS, maxPauseMs = MAX_PAUSE_MS } = {}) {
+export function poll(load, onResult, { everyMs = EVERY_MS, minPauseMs = MIN_PAUSE_MS, maxPauseMs = MAX_PAUSE_MS } = {}) {
   let latest = 0;
   let timer = 0;
   let isBusy = false; // loading, or pausing after it
@@ -40,7 +40,7 @@ export function poll(load, onResult, { everyMs = EVERY_MS, maxPauseMs = MAX_PAUS
     const result = await load().then((data) => ({ data }), (error) => ({ error }));
     if (number !== latest) return;
     onResult(result);
-    const pauseMs = Math.min(maxPauseMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (performance.now() - started)));
+    const pauseMs = Math.min(maxPauseMs, Math.max(minPauseMs, PAUSE_FACTOR * (performance.now() - started)));
     timer = setTimeout(() => {
       isBusy = false;
       if (isRequested) request(false);

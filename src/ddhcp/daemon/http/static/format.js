@@ -3,6 +3,7 @@
 const UNITS = [["d", 86400], ["h", 3600], ["m", 60], ["s", 1]];
 export const INFINITE_S = 2 ** 30; // an infinite lease has 2^32 - 1 seconds (RFC 2131 3.3), which a peer reports as 2^31 - 1
 const MAX_LISTED = 8;
+const OUT_OF_CONTACT = ["interrupted", "unreachable", "silent"]; // as different parts of the API call such a server
 
 // Makes control characters and direction marks in untrusted text visible.
 export const plain = (value) =>
@@ -15,6 +16,7 @@ export const count = (value) => (Number.isFinite(value) ? value.toLocaleString("
 export const plural = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 export const round = (value) => value.toFixed(value >= 100 || Number.isInteger(value) ? 0 : 1);
 export const nodeName = (node) => plain(node.name || node.address);
+export const serverState = (state) => (OUT_OF_CONTACT.includes(state) ? "missing" : plain(state));
 export const ipv4Number = (text) => text.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
 
 export function shortList(values, leftOut = 0) {

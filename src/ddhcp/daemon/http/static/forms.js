@@ -4,6 +4,7 @@ import { get, withQuery } from "./api.js";
 import { openChange } from "./change.js";
 import { plain } from "./format.js";
 import { flat, inheritance, readable } from "./inherited.js";
+import { nameFields } from "./naming.js";
 import { Facts, Prose } from "./parts.js";
 import { html, shared, useEffect, useState } from "./view.js";
 
@@ -128,6 +129,13 @@ function changedValues(data, fields, before) {
   }));
 }
 
+// A label that the form has stays as it is.
+function withHostName(values, data) {
+  if (!values.hostname) return values;
+  const { hostname, name = values.name } = nameFields(values.hostname);
+  return { ...values, hostname, name: data.get("name")?.trim() ? values.name : name };
+}
+
 // Opens the form of `entry` from /config/entries, or of a new entry. `preset` fills in fields; `required` ones must stay filled.
 export async function editEntry({ form, title, version, entry = { values: {}, local: {} }, preset = {}, required: needed = [], ...change }) {
   const schema = await loadSchema();
@@ -143,7 +151,10 @@ export async function editEntry({ form, title, version, entry = { values: {}, lo
     version,
     help: `${help.split(/(?<=\.) /)[0]} Separate the items of a list with commas.`,
     fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} needed=${needed} inherit=${inherit} error=${error} />`,
-    request: (data) => entryRequest({ form, key: isShared ? entry.key : undefined, values: changedValues(data, fields, entry.values) }),
+    request(data) {
+      const changed = changedValues(data, fields, entry.values);
+      return entryRequest({ form, key: isShared ? entry.key : undefined, values: withHostName(changed, data) });
+    },
     action: "Apply",
     done: "Saved.",
     ...change,

@@ -21,9 +21,16 @@ function contains(network, address) {
 
 // Of a global list, a subnet's clients get the servers of their family, and the routers in their network.
 function usable(name, text, network) {
-  if (!text || !REPORTED[name] || !network || /^["[]|^false$/.test(text)) return text;
+  if (!text || !REPORTED[name] || /^["[]|^false$/.test(text)) return text;
+  if (!network) return name.endsWith("routers") ? "" : text;
   const fits = (item) => (name.endsWith("routers") ? contains(network, item) : item.includes(":") === network.includes(":"));
   return text.split(/[, ]+/).filter(fits).join(", ");
+}
+
+// Says what applies if no setting does. A server detects these options only on an interface in the subnet.
+function lacking(name, isReported) {
+  if (isReported) return "none";
+  return name.endsWith("routers") ? "none, unless the server is the router" : "the server's own, if reachable";
 }
 
 // Resolves to a function of a field's name and the form's {network, address}. It returns the value and its source, or "".
@@ -47,6 +54,9 @@ export async function inheritance(form, schema) {
       [!ofSubnet && subnet?.[REPORTED[name]]?.join(", "), "detected"],
       [defaults.get(key), "default"],
     ].find(([found]) => found) ?? [];
-    return text ? plain(`${readable(name, text)} (${source})`) : "";
+    if (text) return plain(`${readable(name, text)} (${source})`);
+    if (!REPORTED[name] || network.includes(":")) return "";
+    if (form !== "subnet" && !subnet) return "as in the device's subnet";
+    return lacking(name, subnet?.interfaces.length > 0 && !ofSubnet);
   };
 }

@@ -106,10 +106,13 @@ export function Dialog({ title, onClose, children, ...attributes }) {
 const notice = shared(null);
 let noticeTimer = 0;
 
-// A warning stays until it is dismissed.
+// A notice belongs to the page on which it was shown. That may be the page to which a change has just led.
+addEventListener("hashchange", () => notice.get()?.shownAt !== location.hash && notice.set(null));
+
+// A warning stays until it is dismissed, or its page is left.
 export function showNotice(text, isWarning) {
   clearTimeout(noticeTimer);
-  notice.set({ text, level: isWarning ? "warning" : "ok" });
+  notice.set({ text, level: isWarning ? "warning" : "ok", shownAt: location.hash });
   if (!isWarning) noticeTimer = setTimeout(() => notice.set(null), NOTICE_MS);
 }
 

@@ -41,8 +41,8 @@ function topOfTile(picture, node) {
   return tile && { x: tile.offsetLeft + tile.offsetWidth / 2, y: tile.offsetTop, isInFirstRow: tile.offsetTop === tile.parentNode.offsetTop };
 }
 
-// The arrow of a `move`. Only the first row has room for a caption above it. `tiles`: what decides the layout.
-export function Trail({ move, tiles }) {
+// The arrow of a `move`. Only the first row has room for the `caption` above it. `tiles`: what decides the layout.
+export function Trail({ move, tiles, caption }) {
   const layer = useRef();
   const [{ from, to, width }, setEnds] = useState({});
   useLayoutEffect(() => {
@@ -58,7 +58,7 @@ export function Trail({ move, tiles }) {
       ${from && to && html`<${Arrow} from=${from} to=${to} />`}
       ${from?.isInFirstRow && to?.isInFirstRow && html`
         <p style=${{ left: `${Math.max(margin, Math.min(width - margin, (from.x + to.x) / 2))}px` }}>
-          <strong class="clip">${move.name}</strong><span class="clip">roamed and ${move.isKept ? "kept" : "got"} ${move.address}</span>
+          <strong class="clip">${move.name}</strong><span class="clip">${caption}</span>
         </p>`}
     </div>`;
 }

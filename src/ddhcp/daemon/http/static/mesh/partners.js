@@ -1,18 +1,25 @@
-// Failover partners at a glance. The tiles come from the status, and the devices from this server's copies of all
-// leases, so an open page makes no server ask another.
+// A server and its failover partners at a glance. The tiles come from the status, and the devices from the leases that
+// this server stores, so an open page makes no server ask another.
 
-import { partnersOf, poll, status } from "../data.js";
-import { duration, nodeName, plain } from "../format.js";
+import { get } from "../api.js";
+import { partnersOf, poll } from "../data.js";
+import { count, duration, nodeName, serverState } from "../format.js";
+import { leaseCounts } from "../pages/servers.js";
 import { Panel } from "../parts.js";
 import { href } from "../route.js";
-import { html, shared, useLayoutEffect } from "../view.js";
-import { LatestEvents } from "./glance.js";
+import { html, shared, useLayoutEffect, useRef } from "../view.js";
+import { LatestEvents, Summary } from "./glance.js";
 import { Icon } from "./icons.js";
-import { emptyScene, isMissing, withArrivals, withNodes } from "./scene.js";
-import { familyOf, getLeases, intervalMs, MAX_LISTED } from "./watch.js";
+import { Trail, useGlide } from "./motion.js";
+import { Device, latestMove } from "./picture.js";
+import { emptyScene, isMissing, tilesOf, withLatestLeases, withNodes } from "./scene.js";
+import { familyOf } from "./watch.js";
 
-const MAX_EVENTS = 4; // as tall as the tiles
-const EMPTY = "New devices will appear here, and servers that are lost or back.";
+// With these limits, the page of a pair fits a laptop's screen even beside a warning.
+const MAX_EVENTS = 5;
+const MAX_DEVICES = 8;
+const TIMING = { minPauseMs: 3000 }; // each lease causes a refresh, and the tiles of a busy server must stay readable
+const EMPTY = "New devices will appear here, servers that are lost or back, and devices that keep their address meanwhile.";
 
 const watched = shared(emptyScene(Date.now() / 1000)); // outlasts a visit to another page
 
@@ -21,23 +28,34 @@ function serversOf(data) {
   const others = partnersOf(data).map((peer) => ({
     ...peer,
     state: peer.state === "up" ? "heard" : "missing",
+    phase: serverState(peer.phase),
     dashboard: data.dashboards.find(({ name }) => name === (peer.name ?? peer.address))?.url,
   }));
   return [own, ...others].sort((a, b) => nodeName(a).localeCompare(nodeName(b)));
 }
 
-// The leases are read again only after a sign of a new one.
-function followArrivals(family, everyMs) {
-  let listedFor = "";
-  async function load() {
-    const { redundancy, statistics } = status.get().data;
-    const signs = String([redundancy.leases, redundancy.leases6, statistics["dhcp.recv_pkg"], statistics["dhcp6.recv_pkg"]]);
-    if (signs === listedFor) return null;
-    const { clients } = await getLeases(family, MAX_LISTED);
-    listedFor = signs;
-    return clients;
-  }
-  return poll(load, ({ data }) => data && watched.set(withArrivals(watched.get(), data, Date.now() / 1000)), { everyMs });
+function onLeases({ data }) {
+  if (data) watched.set(withLatestLeases(watched.get(), data, Date.now() / 1000));
+}
+
+// Each free address belongs to one server. Those of a missing server are withheld until the waits of a takeover end.
+// The figure of this server is a minimum, since the server may claim further blocks.
+function FreeAddresses({ addresses, leases, redundancy }) {
+  const lacksPartner = partnersOf({ redundancy }).some(({ state }) => state === "unreachable");
+  return lacksPartner || redundancy.wait_s > 0
+    ? html`<li id="free-total"><strong>${count(leases.free)}${leases.free > 0 && "+"}</strong> free on this server</li>`
+    : html`<li id="free-total"><strong>${count(addresses.free)}</strong> free addresses</li>`;
+}
+
+function Totals({ data, servers }) {
+  const [leases4, leases6] = leaseCounts(data);
+  const leases = leases4 + leases6;
+  const heard = servers.filter((server) => !isMissing(server));
+  const hasAll = data.peers.known < servers.length && data.peers.known <= data.replicas;
+  return html`
+    ${servers.length > 1 && html`<li id="server-total"><strong>${heard.length} of ${servers.length}</strong> servers heard</li>`}
+    <li id="lease-total"><strong>${count(leases)}</strong> ${leases === 1 ? "lease" : "leases"}${!hasAll && " on this server"}</li>
+    ${data.addresses.size > 0 && html`<${FreeAddresses} ...${data} />`}`;
 }
 
 const Server = ({ server }) => html`
@@ -45,36 +63,50 @@ const Server = ({ server }) => html`
     <a href=${href("servers")}>
       <${Icon} name=${isMissing(server) ? "lost" : "node"} />
       <strong class="clip">${nodeName(server)}</strong>
-      <span class="figure">${plain(server.phase)}</span>
+      <span class="figure">${server.phase}</span>
     </a>
-    <p class="more mono">${server.client_address}</p>
-    ${server.silent_s > 0 && isMissing(server) && html`<p class="more">not heard for ${duration(server.silent_s)}</p>`}
-    ${server.dashboard && !isMissing(server) && html`<p class="more"><a href=${server.dashboard} rel="noreferrer">Its dashboard</a></p>`}
+    <div class="more contact">
+      <p class="mono clip">${server.client_address}</p>
+      ${server.silent_s > 0 && isMissing(server) && html`<p>heard ${duration(server.silent_s)} ago</p>`}
+      ${server.dashboard && !isMissing(server) && html`<a href=${server.dashboard} rel="noreferrer">Its dashboard</a>`}
+    </div>
+    <ul>
+      ${server.present.map((device) => html`<${Device} key=${device.id} device=${device} />`)}
+      ${server.present.length === 0 && html`<li class="more">No recent device</li>`}
+    </ul>
   </li>`;
 
-// `data`: the last status.
-export function Partners({ data, isOffline }) {
+function whileOffline(server) {
+  if (server.state === "this node") return { ...server, state: "missing", phase: "not responding" };
+  return { ...server, phase: `was ${server.phase}`, silent_s: 0 };
+}
+
+function Tiles({ tiles }) {
+  const picture = useRef();
+  useGlide(picture);
+  const move = latestMove(tiles);
+  return html`
+    <div id="picture" ref=${picture} data-detail="names">
+      <ul class="tiles">${tiles.map((server) => html`<${Server} key=${server.address} server=${server} />`)}</ul>
+      ${move && html`<${Trail} key=${move.key} move=${move} tiles=${tiles} caption="kept its address" />`}
+    </div>`;
+}
+
+// `data`: the last status. The other arguments are for the `Summary`.
+export function Partners({ data, isOffline, ...summary }) {
   const servers = serversOf(data);
   const family = familyOf(data);
-  const leases = family === 4 ? data.redundancy.leases : data.redundancy.leases6;
-  const isFollowed = leases < MAX_LISTED;
-  const everyMs = intervalMs(0, leases);
   const scene = watched.use();
+  const tiles = tilesOf(scene).map((tile) => ({ ...tile, present: tile.present.slice(0, MAX_DEVICES) }));
   useLayoutEffect(() => watched.set(withNodes(watched.get(), servers, Date.now() / 1000)), [data]);
-  useLayoutEffect(() => (isFollowed ? followArrivals(family, everyMs) : undefined), [isFollowed, family, everyMs]);
-  const whileOffline = (server) => (server.state === "this node"
-    ? { ...server, state: "missing", phase: "not responding" }
-    : { ...server, phase: `was ${server.phase}`, silent_s: 0 });
+  useLayoutEffect(() => poll(() => get(`latest-leases?family=${family}`), onLeases, TIMING), [family]);
   return html`
+    <${Summary} ...${summary} totals=${!isOffline && html`<${Totals} data=${data} servers=${servers} />`} />
     <div class="glance partners">
-      <${Panel} title="Servers">
-        <div id="picture" data-detail="names">
-          <ul class="tiles">
-            ${(isOffline ? servers.map(whileOffline) : servers).map((server) => html`<${Server} key=${server.address} server=${server} />`)}
-          </ul>
-        </div>
+      <${Panel} title="Servers" tools=${html`<a href=${href("devices")}>All devices</a>`}>
+        <${Tiles} tiles=${isOffline ? tiles.map(whileOffline) : tiles} />
+        <p class="quiet small legend">A server's tile shows the devices that it has served last.</p>
       <//>
-      <${LatestEvents} events=${scene.events.slice(0, MAX_EVENTS)} empty=${EMPTY} isOffline=${isOffline}
-        legend=${isFollowed ? `Updated every ${duration(everyMs / 1000)}, and not stored.` : "There are too many devices to list the new ones."} />
+      <${LatestEvents} events=${scene.events} limit=${MAX_EVENTS} empty=${EMPTY} isOffline=${isOffline} />
     </div>`;
 }

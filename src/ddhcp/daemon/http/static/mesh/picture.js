@@ -18,8 +18,9 @@ const LEGENDS = {
 };
 
 const freshMove = ({ move }) => (move && Date.now() / 1000 - move.noticedAt < FRESH_S ? move : null);
+export const latestMove = (tiles) => tiles.flatMap((tile) => tile.present.map(freshMove)).filter(Boolean).sort((a, b) => b.time - a.time)[0];
 
-function Device({ device }) {
+export function Device({ device }) {
   const move = freshMove(device);
   return html`
     <li class=${move ? "device moved" : "device"} data-device=${device.id}>
@@ -99,7 +100,7 @@ export function Picture({ tiles, isPartial }) {
   const ordered = detail === "names" ? tiles : tiles.toSorted((a, b) => isMissing(b) - isMissing(a));
   const tabStop = ordered.find((tile) => tile.address === chosen) ?? ordered[0];
   const busiest = Math.max(1, ...tiles.map((tile) => tile.number));
-  const [move] = tiles.flatMap((tile) => tile.present.map(freshMove)).filter(Boolean).sort((a, b) => b.time - a.time);
+  const move = latestMove(tiles);
   return html`
     <div id="picture" ref=${picture} data-detail=${detail}>
       <ul class="tiles" aria-label="Nodes" onKeyDown=${moveFocus}>
@@ -108,7 +109,7 @@ export function Picture({ tiles, isPartial }) {
             isNamed=${Boolean(fitting) || (isMissing(tile) && at < MAX_NAMED_MISSING)}
             tabindex=${detail === "names" || tile === tabStop ? 0 : -1} onFocus=${() => setChosen(tile.address)} />`)}
       </ul>
-      ${move && html`<${Trail} key=${move.key} move=${move} tiles=${tiles} />`}
+      ${move && html`<${Trail} key=${move.key} move=${move} tiles=${tiles} caption=${`roamed and ${move.isKept ? "kept" : "got"} ${move.address}`} />`}
     </div>
     <p class="quiet small legend">${LEGENDS[detail]}</p>`;
 }

@@ -5,14 +5,22 @@
 
 import { nodeName, plain } from "../format.js";
 
-const MAX_EVENTS = 7;
+const MAX_EVENTS = 50; // more than are shown, so that those in a list of latest leases are recognised again
 const SAME_RENEWAL_S = 2; // by which rounding and transit can make two answers date one renewal differently
+const STATUS_AGE_S = 3; // by which a partner's row can be older than a list of leases
 
 export const isMissing = (node) => node.state === "missing";
 export const emptyScene = (now) => ({ nodes: new Map(), devices: null, events: [], isPartial: false, since: now });
 
-const latest = (events) => events.toSorted((a, b) => b.time - a.time).slice(0, MAX_EVENTS);
 const nameOf = (lease, id) => plain(lease.label || lease.hostname || lease.mac || id);
+
+// Returns the newest events. The devices that react to the loss of a node must not push that loss off the list.
+export function latest(events, limit = MAX_EVENTS) {
+  const sorted = events.toSorted((a, b) => b.time - a.time);
+  const ofNodes = sorted.find((event) => event.names);
+  const isPushedOff = ofNodes?.kind === "lost" && sorted.indexOf(ofNodes) >= limit;
+  return isPushedOff ? [...sorted.slice(0, limit - 1), ofNodes] : sorted.slice(0, limit);
+}
 
 // Nodes that vanish or return together, as in a split, make one event.
 export function withNodes(scene, rows, now) {
@@ -20,16 +28,16 @@ export function withNodes(scene, rows, now) {
   const changed = { lost: [], back: [], joined: [] };
   for (const node of nodes.values()) {
     const before = scene.nodes.get(node.address);
-    if (before && isMissing(before) !== isMissing(node)) changed[isMissing(node) ? "lost" : "back"].push(nodeName(node));
-    if (!before && scene.nodes.size > 0 && !isMissing(node)) changed.joined.push(nodeName(node));
+    if (before && isMissing(before) !== isMissing(node)) changed[isMissing(node) ? "lost" : "back"].push(node);
+    if (!before && scene.nodes.size > 0 && !isMissing(node)) changed.joined.push(node);
+    // A partner's row says when it fell silent, so a page that was opened later can still tell.
+    if (!before && isMissing(node) && node.silent_s > 0) changed.lost.push(node);
   }
-  // A partner's row says when it fell silent, so a page that was opened later can still tell.
-  const earlier = scene.nodes.size > 0 ? [] : rows.filter((node) => isMissing(node) && node.silent_s > 0)
-    .map((node) => ({ key: node.address, kind: "lost", names: [nodeName(node)], time: now - node.silent_s }));
+  const silentS = (group) => Math.min(...group.map((node) => (isMissing(node) && node.silent_s) || 0));
   const events = Object.entries(changed)
-    .filter(([, names]) => names.length > 0)
-    .map(([kind, names]) => ({ key: `${kind} ${now}`, kind, names, time: now }));
-  return { ...scene, nodes, events: latest([...events, ...earlier, ...scene.events]) };
+    .filter(([, group]) => group.length > 0)
+    .map(([kind, group]) => ({ key: `${kind} ${now}`, kind, names: group.map(nodeName), time: now - silentS(group) }));
+  return { ...scene, nodes, events: latest([...events, ...scene.events]) };
 }
 
 // A device that roams across a split has a lease on each side, and the later renewal tells where the device is.
@@ -80,18 +88,34 @@ export function withLeases(scene, leases, isPartial, now) {
   return { ...scene, devices, isPartial, events: latest([...events, ...scene.events]) };
 }
 
-// On a LAN, any server answers any device, so only arrivals are news. The first list tells who has come last to a server.
-export function withArrivals(scene, leases, now) {
-  const devices = latestLeases(leases);
-  const events = [...devices].filter(([id, lease]) => !scene.devices?.has(id) && lease.there_s !== null).map(([id, lease]) => ({
-    key: `${id} ${now}`,
-    kind: "served",
-    name: nameOf(lease, id),
-    address: lease.address,
-    to: { name: lease.node },
-    time: now - lease.there_s,
-  }));
-  return { ...scene, devices, events: latest([...events, ...scene.events]) };
+// On a LAN any server may answer any device, so a change of server is news only while another server is missing.
+// A lease does not record its former server, which is therefore named only in a pair.
+function arrivalOf(device, lease, hasMoved, servers, now) {
+  if (lease.there_s === null) return null;
+  const { id, name, address, node } = device;
+  const kind = hasMoved ? "kept" : "served";
+  const event = { key: `${id} ${kind}`, kind, name, address, to: node, time: now - lease.there_s };
+  if (!hasMoved) return event;
+  const lost = servers.find((server) => server !== node && isMissing(server) && lease.there_s <= server.silent_s + STATUS_AGE_S);
+  return lost && { ...event, from: servers.length === 2 ? lost : null, noticedAt: event.time };
+}
+
+// Takes the answer of /latest-leases, for a scene of failover partners.
+export function withLatestLeases(scene, { leases, moved }, now) {
+  const servers = [...scene.nodes.values()];
+  const here = servers.find((server) => server.state === "this node");
+  const devices = new Map();
+  const events = new Map(scene.events.map((event) => [event.key, event]));
+  for (const [id, lease] of latestLeases(leases)) {
+    const device = { id, name: nameOf(lease, id), address: lease.address, node: scene.nodes.get(lease.at ?? here.address) };
+    const event = device.node && arrivalOf(device, lease, moved.includes(lease.address), servers, now);
+    const known = events.get(event?.key);
+    // Ages are whole seconds, so a known event keeps its time, or it would swap places with its neighbours.
+    if (known && Math.abs(event.time - known.time) <= SAME_RENEWAL_S) event.time = known.time;
+    if (event) events.set(event.key, event);
+    devices.set(id, { ...device, move: event?.from && event });
+  }
+  return { ...scene, devices, events: latest([...events.values()]) };
 }
 
 // Returns the number of devices whose node is unknown until they renew.

@@ -17,13 +17,13 @@ const watched = shared({}); // {scene, mesh, leasesAt, error}; outlasts a visit 
 
 export const familyOf = ({ addresses }) => (addresses.subnets ? 4 : 6); // both would show most devices twice
 
-export function intervalMs(nodes, devices) {
+function intervalMs(nodes, devices) {
   const pauseMs = Math.min(MAX_PAUSE_MS, Math.max(PAUSE_PER_NODE_MS * nodes, PAUSE_PER_DEVICE_MS * devices));
   return EVERY_MS * (Math.floor(pauseMs / EVERY_MS) + 1);
 }
 
 const getNodes = () => get(withQuery("nodes", { sort: "name", limit: MAX_LISTED }));
-export const getLeases = (family, limit) => get(withQuery("clients", { quick: true, state: "leased", family, limit }));
+const getLeases = (family, limit) => get(withQuery("clients", { quick: true, state: "leased", family, limit }));
 
 // A large mesh may answer more slowly than /nodes waits. Its answers must not lie unread for a whole interval.
 async function answeredNodes(family) {

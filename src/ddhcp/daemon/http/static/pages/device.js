@@ -2,10 +2,11 @@
 
 import { get, send, withQuery } from "../api.js";
 import { Input, openChange } from "../change.js";
-import { status, useData } from "../data.js";
-import { count, dateAndTime, duration, plain, shortList } from "../format.js";
+import { useData } from "../data.js";
+import { count, dateAndTime, duration, INFINITE_S, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, entryRequest, removeEntry } from "../forms.js";
-import { Action, Facts, Head, Loading, Panel, Pill } from "../parts.js";
+import { mayLabelReservations, nameFields } from "../naming.js";
+import { Action, Empty, Facts, Head, Loading, Panel, Pill } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html } from "../view.js";
 
@@ -15,8 +16,15 @@ const LEVELS = { reserved: "fixed", leased: "ok", offered: "warning", declined: 
 
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
 
+// The API calls a device without a lease "reserved" even if it has only a name or options.
+function stateOf({ state, why_not: whyNot, reserved }) {
+  if (state !== "reserved") return state;
+  if (whyNot) return "ignored";
+  return reserved.length > 0 ? "reserved" : "known";
+}
+
 export function State({ device }) {
-  const state = device.why_not && device.state === "reserved" ? "ignored" : device.state;
+  const state = stateOf(device);
   return html`<${Pill} level=${LEVELS[state]}>${state}<//>`;
 }
 
@@ -42,7 +50,7 @@ export async function reserve(device, { isFurther = false } = {}) {
   const entry = entries.some(isFixed) ? undefined : entries[0];
   const preset = {
     ...(isFurther && !refusal ? { ...identifier, hostname: proposal.hostname } : proposal),
-    name: status.get().data?.key?.mode === "strict" && label, // other swarms keep labels apart
+    name: mayLabelReservations() && label,
   };
   return editEntry({
     form: "reservation",
@@ -95,14 +103,15 @@ function setName(device, { version, entries: [entry] }) {
     title: `Name ${deviceName(device)}`,
     help: "The device and DNS get this name, at the next renewal at the latest. The device needs no fixed address.",
     version,
-    fields: () => html`<${Input} label="Host name" name="hostname" defaultValue=${entry?.values.hostname ?? ""} required=${!entry} />`,
+    fields: () => html`<${Input} label="Name" name="hostname" defaultValue=${entry?.values.hostname ?? ""} required=${!entry} />`,
     request(data) {
       const hostname = data.get("hostname").trim();
-      const edit = !hostname && hasOnlyName ? { remove: true } : { values: { ...(entry ? {} : identifier), hostname } };
+      const edit = !hostname && hasOnlyName ? { remove: true } : { values: { ...(entry ? {} : identifier), ...nameFields(hostname) } };
       return entryRequest({ form: "reservation", key: entry?.key, ...edit });
     },
     action: "Apply",
     done: "Name saved.",
+    onDone: () => location.replace(href("devices", device.id)), // the page's address may be the old name
   });
 }
 
@@ -123,30 +132,64 @@ async function release(lease) {
   });
 }
 
-function Lease(lease) {
-  const { address, state, expires_in_s: left, node, there_s: there } = lease;
-  const end = left < 0 ? `ended ${duration(-left)} ago` : state === "leased" && `time left: ${duration(left)}`;
-  const place = node && `at ${plain(node)}${there === null ? "" : ` for ${duration(there)}`}`;
+function until({ state, expires_in_s: left }) {
+  if (left < 0) return `ended ${duration(-left)} ago`;
+  if (state !== "leased") return null;
+  if (left >= INFINITE_S) return "never expires";
+  return html`${dateAndTime(Date.now() / 1000 + left)} <span class="quiet left">${duration(left)} left</span>`;
+}
+
+// `options`: the router and DNS servers that the viewed server gives to this device.
+function Lease({ lease, options }) {
+  const { address, state, node } = lease;
+  const listed = (addresses) => addresses && (addresses.join(", ") || "none");
+  const mayRelease = ["leased", "kept"].includes(state) && !lease.former_host;
   return html`
-    <li key=${address} class="lease">
-      <p><span class="mono">${address}</span> <${Pill} level=${LEVELS[state]}>${state}<//></p>
-      <p class="quiet small">${[end, place].filter(Boolean).join(" · ")}</p>
-      ${["leased", "kept"].includes(state) && !lease.former_host && html`<${Action} class="small" run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
+    <li class="lease">
+      <div class="head">
+        <p class="address mono">${address}</p>
+        <div class="tools">
+          <${Pill} level=${LEVELS[state]}>${state}<//>
+          ${mayRelease && html`<${Action} class="small" run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
+        </div>
+      </div>
+      <${Facts} rows=${[
+        ["Until", until(lease)], ["From server", node && plain(node)],
+        ["Router", listed(options?.routers)], ["DNS servers", listed(options?.dns_servers)],
+      ]} />
+      ${options && html`
+        <p class="quiet small">
+          Router and DNS as this server gives them now.
+          ${options.unless_in.length > 0 && ` They differ if the device is in the class ${plain(options.unless_in.join(" or "))}.`}
+        </p>`}
     </li>`;
 }
 
+function Leases({ device: { leases, refusal }, options }) {
+  const runningFirst = leases.toSorted((a, b) => (b.state === "leased") - (a.state === "leased"));
+  return html`
+    <${Panel} id="leases" aria-label="Addresses">
+      ${refusal && html`<p class="warning">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
+      ${!refusal && leases.length === 0 && html`<${Empty}>This device has no lease.<//>`}
+      <ul class="entries">
+        ${runningFirst.map((lease) => html`<${Lease} key=${lease.address} lease=${lease} options=${options[lease.address]} />`)}
+      </ul>
+    <//>`;
+}
+
 function Reservations({ device, version, entries }) {
-  const edit = (entry) => editEntry({ form: "reservation", title: "Edit the reservation", version, entry });
   const hasAddress = entries.some(isFixed);
+  const noun = (entry) => (isFixed(entry) ? "reservation" : "settings");
+  const edit = (entry) => editEntry({ form: "reservation", title: `Edit the ${noun(entry)}`, version, entry });
   const add = html`<${Action} run=${() => reserve(device, { isFurther: hasAddress })}>${hasAddress ? "Add another" : "Reserve"}<//>`;
   return html`
-    <${Panel} id="reservations" title="Reservation" tools=${isIdentified(device) && add}>
+    <${Panel} id="reservations" title=${hasAddress || device?.reserved.length ? "Reservation" : "Own settings"} tools=${(hasAddress || device?.is_local) && isIdentified(device) && add}>
       ${entries.map((entry) => html`
         <div key=${entry.key} class="entry">
           <${EntryFacts} entry=${entry} />
           <div class="tools">
-            <${Action} run=${() => edit(entry)}>Edit reservation<//>
-            <${Action} run=${() => removeEntry(entry.key, version)}>Delete reservation<//>
+            <${Action} run=${() => edit(entry)}>Edit ${noun(entry)}<//>
+            <${Action} run=${() => removeEntry(entry.key, version)}>Delete ${noun(entry)}<//>
           </div>
         </div>`)}
       ${device?.is_local && html`<p class="quiet">This server's own file reserves or denies the device; change that there.</p>`}
@@ -200,15 +243,16 @@ function DenyOrAllow({ device }) {
 
 export function Device({ subject, query }) {
   const loaded = useData(devicePath(subject));
-  const { device, because = [], decisions = [], decisions6 = [], dns_names: names = [] } = loaded.data ?? {};
+  const { device, because = [], decisions = [], decisions6 = [], dns_names: names = [], options_by_address: options } = loaded.data ?? {};
   const own = useData(loaded.data && (device ? reservationsPath(device) : entriesPath("reservation", subject)));
   const inHistory = (subject.startsWith("id:") && device?.addresses[0]) || subject; // the history has no client identifiers
   const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
   const [seen, why] = device ? lastSeen(device) : [];
   const hasReservation = own.data && (own.data.entries.length > 0 || device?.is_local);
+  const isServed = device?.state === "leased";
   return html`
     <${Head} title=${device ? deviceName(device) : plain(subject)}>
-      ${isIdentified(device) && own.data && !hasReservation && html`
+      ${isIdentified(device) && !device.is_local && own.data && !own.data.entries.some(isFixed) && html`
         <${Action} run=${() => reserve(device)} title="Give the device a fixed address, a boot file or options">Reserve<//>`}
       ${isIdentified(device) && !device.is_local && own.data && html`<${Action} run=${() => setName(device, own.data)}>Set name<//>`}
       ${device?.mac && html`
@@ -218,7 +262,8 @@ export function Device({ subject, query }) {
     <${Loading} ...${loaded} />
     <div class="columns">
       ${device && html`
-        <${Panel} id="device" title="Device" tools=${html`<${State} device=${device} />`}>
+        <${Leases} device=${device} options=${options} />
+        <${Panel} id="device" title="Device" tools=${!isServed && html`<${State} device=${device} />`}>
           <${Facts} rows=${[
             ["Host name", device.hostname && plain(device.hostname)],
             ["DNS name", plain(names.join(", "))],
@@ -226,14 +271,14 @@ export function Device({ subject, query }) {
             ["Client identifier", device.identifier["client-id"]], ["DUID", device.duid],
             ["Vendor", device.maker], ["Last seen", why ?? seen],
           ]} />
-          <ul class="entries">${device.leases.map(Lease)}</ul>
         <//>`}
       ${hasReservation && html`<${Reservations} device=${device} ...${own.data} />`}
       ${loaded.data && html`
-        <${Panel} id="decisions" title="How it is served">
+        <details id="decisions" class="panel" open=${!isServed}>
+          <summary>How it is served</summary>
           <ul class="reasons">${because.map((text) => html`<li>${plain(text)}</li>`)}</ul>
           ${recent.length > 0 && html`<h3>Recent decisions of this server</h3><ol class="entries small">${recent.map(Decision)}</ol>`}
-        <//>`}
+        </details>`}
       <${History} subject=${inHistory} at=${query.at} />
     </div>`;
 }

@@ -19,7 +19,7 @@ const SHOWN = { current: "Current", leased: "With a lease", reserved: "Reserved"
 // [title, sort order, class]
 const COLUMNS = [["Name", "name"], ["Address", "address"], ["Hardware", "maker", "wide"], ["Server", "node", "widest"], ["Last seen", "heard", "wide"]];
 const MISSING = {
-  silent: "is not responding",
+  silent: "is missing",
   private: "does not share its clients",
   classic: "runs ddhcpd",
   older: "runs an older version",
@@ -79,7 +79,7 @@ function Row({ device }) {
       <td class="wide" title=${why}><p>${seen}</p><p class="quiet small clip">${timeLeft(device)}</p></td>
       <td class="state"><${State} device=${device} /></td>
       <td class="wide end">
-        ${(device.state === "refused" || (device.state === "leased" && !device.has_reservation)) && html`
+        ${(device.state === "refused" || (device.state === "leased" && !reserved.length && !device.is_local)) && html`
           <${Action} class="small" run=${() => reserve(device)} aria-label=${`Reserve ${refusal ? `for ${deviceName(device)}` : addresses[0]}`}>Reserve<//>`}
       </td>
     </tr>`;

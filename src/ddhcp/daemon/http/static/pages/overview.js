@@ -3,7 +3,7 @@
 import { get, send } from "../api.js";
 import { isInMesh, partnersOf, refresh, status, useData } from "../data.js";
 import { count, dateAndTime, plain, plural, shortList } from "../format.js";
-import { Glance } from "../mesh/glance.js";
+import { Glance, Summary } from "../mesh/glance.js";
 import { Partners } from "../mesh/partners.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
 import { Problem } from "../remedies.js";
@@ -15,6 +15,10 @@ import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
 
 const MAX_SUBNETS = 8;
 const RECHECK_S = 60; // while findings are shown: a router or DNS server can be mended without a trace in the status
+const SILENT = {
+  devices: { text: "This server is not responding." },
+  failover: { headline: "Unknown", text: "This page cannot tell whether another server serves the devices." },
+};
 
 const check = shared({}); // {isRunning, answer, at, further: the findings that the status lacked, basis}
 
@@ -49,8 +53,6 @@ function CheckResult({ answer: { servers, subnets, findings }, at }) {
 const ProblemList = ({ id, problems, networks }) => problems.length > 0 && html`
   <ul id=${id} class="problems">${problems.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}</ul>`;
 
-const Problems = ({ title, ...list }) => list.problems.length > 0 && html`<${Panel} title=${title}><${ProblemList} ...${list} /><//>`;
-
 // The figures come from the status, because the last sample lags behind the list of devices. So each line ends with its
 // figure. That point is dated by the server's clock, like the samples.
 function Charts({ data }) {
@@ -63,11 +65,10 @@ function Charts({ data }) {
   });
   const series = (name, figure) => [...samples.map((sample) => [sample.time, sample[name]]), [(samples.at(-1)?.time ?? 0) + interval / 2, figure]];
   const [leases4, leases6] = leaseCounts(data);
-  const hasAll = !data.mesh_node && data.peers.known <= partnersOf(data).length && data.peers.known <= data.replicas;
   // [title, figure, points, note]
   const charts = [
-    [hasAll ? "Leases" : "Leases on this server", leases4 + leases6, series("served", leases4 + leases6), data.ipv6 && `${count(leases4)} IPv4, ${count(leases6)} IPv6`],
-    data.addresses.size > 0 && ["Free IPv4 addresses", data.addresses.free, series("free_everywhere", data.addresses.free)],
+    ["Leases on this server", leases4 + leases6, series("served", leases4 + leases6), data.ipv6 && `${count(leases4)} IPv4, ${count(leases6)} IPv6`],
+    data.addresses.size > 0 && ["Free IPv4 addresses of all servers", data.addresses.free, series("free_everywhere", data.addresses.free)],
     ["Requests per second", rates.at(-1)?.[1] ?? null, rates],
   ].filter(Boolean);
   return html`
@@ -81,21 +82,18 @@ function Charts({ data }) {
     </div>`;
 }
 
-const Redundancy = ({ failover, stop, children }) => html`
-  <section class="panel verdict" data-level=${failover.level} aria-label="Redundancy">
-    <p id="verdict" role="status">${failover.headline}</p>
-    <p id="verdict-detail" class="quiet">${failover.text}</p>
-    ${stop && html`<p id="stop" class="quiet">This server is ${stop.safe ? "safe" : "not safe"} to stop now. ${plain(stop.reason)}</p>`}
-    ${children}
-  </section>`;
+const Redundancy = ({ failover, stop }) => html`
+  <div class="redundancy quiet" data-level=${failover.level ?? "unknown"}>
+    <p><strong id="verdict" role="status">${failover.headline}</strong> <span id="verdict-detail">${failover.text}</span></p>
+    ${stop && html`<p id="stop">This server is ${stop.safe ? "safe" : "not safe"} to stop now. ${plain(stop.reason)}</p>`}
+  </div>`;
 
-// One node's figures would be mistaken for those of its mesh, and its redundancy would repeat each fault. So both are
-// folded away, unless the node has a failover partner.
-function ThisNode({ data, children }) {
-  const [isOpen, setOpen] = useState(partnersOf(data).length > 0);
+// One server's charts would be mistaken for the totals, so they are folded away.
+function ThisServer({ data, title, children }) {
+  const [isOpen, setOpen] = useState(false);
   return html`
-    <details class="panel own" open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
-      <summary>This node: its copies of leases, its load, and whether it is safe to stop</summary>
+    <details class="panel own" onToggle=${({ target }) => setOpen(target.open)}>
+      <summary>${title}</summary>
       ${children}
       ${isOpen && html`<${Charts} data=${data} />`}
     </details>`;
@@ -107,8 +105,7 @@ export function Overview() {
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
-  const silent = { devices: { text: "This server is not responding." }, failover: { headline: "Unknown" } };
-  const { devices = { text: "…" }, failover = {}, stop } = current.error ? silent : current.data ?? {};
+  const { devices = { text: "…" }, failover = {}, stop } = current.error ? SILENT : current.data ?? {};
   const problems = (!current.error && current.data?.attention) || [];
   const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
   const findings = isOutdated || current.error ? [] : further;
@@ -116,29 +113,26 @@ export function Overview() {
     if (isOutdated) runCheck().catch(console.warn);
     else if (further.length && Date.now() / 1000 > at + RECHECK_S) runCheck(check.get()).catch(console.warn);
   }, [current]);
-  const hasPicture = isInMesh(current.data) && current.data.mesh !== null; // null until a second node is known
-  const hasPartners = current.data && partnersOf(current.data).length > 0;
+  const isMesh = isInMesh(current.data) && current.data.mesh !== null; // null until a second node is known
+  const Top = isMesh ? Glance : (current.data && Partners) ?? Summary;
   const service = html`<p id="service" role="status">${plain(devices.text)}</p>`;
+  const redundancy = failover.headline && html`<${Redundancy} failover=${failover} stop=${stop} />`;
+  // The redundancy of a mesh node would repeat each fault of the mesh, unless the node has a failover partner.
+  const foldsRedundancy = isMesh && partnersOf(current.data).length === 0;
   const replication = problems.length === 0 && html`<p class="quiet small">${failover.text}</p>`;
-  const checked = html`<div role="status">${answer && !current.error && html`<${CheckResult} answer=${answer} at=${at} />`}</div>`;
+  const folded = foldsRedundancy ? "This node: its copies of leases, its load, and whether it is safe to stop" : "Charts of the last hour";
   return html`
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
     <//>
-    ${hasPicture ? html`
-      <${Glance} data=${current.data} isOffline=${Boolean(current.error)} verdict=${[service, replication]} level=${devices.level}>
-        <${ProblemList} id="problems" problems=${problems} networks=${networks} />
-        ${checked}
-        <${ProblemList} id="findings" problems=${findings} networks=${networks} />
-      <//>` : html`
-      <section class="panel service" data-level=${devices.level} aria-label="Service">${service}</section>
-      <${Redundancy} failover=${failover} stop=${stop}>${checked}<//>
-      <${Problems} id="problems" title="Needs attention" problems=${problems} networks=${networks} />
-      <${Problems} id="findings" title="Also found by the last check" problems=${findings} networks=${networks} />
-      ${hasPartners && html`<${Partners} data=${current.data} isOffline=${Boolean(current.error)} />`}`}
+    <${Top} data=${current.data} isOffline=${Boolean(current.error)} level=${devices.level}
+      verdict=${[service, foldsRedundancy ? replication : redundancy]}>
+      <${ProblemList} id="problems" problems=${problems} networks=${networks} />
+      <div role="status">${answer && !current.error && html`<${CheckResult} answer=${answer} at=${at} />`}</div>
+      <${ProblemList} id="findings" problems=${findings} networks=${networks} />
+    <//>
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
       ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
     <//>
-    ${hasPicture && html`<${ThisNode} data=${current.data}><${Redundancy} failover=${failover} stop=${stop} /><//>`}
-    ${!hasPicture && current.data && html`<${Charts} data=${current.data} />`}`;
+    ${current.data && html`<${ThisServer} data=${current.data} title=${folded}>${foldsRedundancy && redundancy}<//>`}`;
 }

@@ -1,7 +1,7 @@
 // The servers and their states, and how to add one.
 
 import { partnersOf, status, useData } from "../data.js";
-import { count, duration, nodeName, plain, plural } from "../format.js";
+import { count, duration, nodeName, plain, plural, serverState } from "../format.js";
 import { Empty, Head, Loading, Panel, Pill, Prose } from "../parts.js";
 import { Remedy } from "../remedies.js";
 import { useMayChange } from "../session.js";
@@ -42,7 +42,7 @@ function Peer({ peer, failover, isStoreFailing }) {
   return html`
     <li class="head">
       <div>
-        <p><strong>${nodeName(peer)}</strong> <${Pill} level=${state === "up" && !command && !ends ? "ok" : "warning"}>${phase ?? state}<//></p>
+        <p><strong>${nodeName(peer)}</strong> <${Pill} level=${state === "up" && !command && !ends ? "ok" : "warning"}>${serverState(phase ?? state)}<//></p>
         ${meaning && html`<p><${Prose} text=${meaning} /> ${ends > 0 && `${atEnd} in ${duration(ends)}.`}</p>`}
         ${command && !(mayChange && remedy) && html`<p>Command: <code>${plain(command)}</code></p>`}
         <p class="quiet small">${plain(facts.filter(Boolean).join(" · "))}</p>

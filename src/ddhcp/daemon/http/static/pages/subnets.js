@@ -15,7 +15,7 @@ const REDUNDANCY = {
   none: ["failing", "No server"], single: ["warning", "One server"], unproven: [null, "Unproven"],
   redundant: ["ok", "Redundant"], mesh: ["ok", "Mesh"], unused: [null, "Unused"],
 };
-// By state: [level, meaning].
+// By state: [level, meaning, the page's word if that differs].
 const SERVER_STATES = {
   proven: ["ok", "Clients' messages reach it."],
   unproven: [null, "There is no evidence yet."],
@@ -23,7 +23,7 @@ const SERVER_STATES = {
   silent: ["warning", "Its replies do not arrive."],
   "not-serving": [null, "It has no interface or relay there."],
   unready: ["warning", "It lacks free addresses or lease records there, or cannot write to its disk."],
-  absent: ["warning", "It is stopped or unreachable."],
+  absent: ["warning", "There is no contact with it.", "missing"],
 };
 
 export const allSubnets = (answer) => [...(answer?.subnets ?? []), ...(answer?.subnets6 ?? [])];
@@ -96,11 +96,11 @@ export function Subnets({ query: { search = "" } }) {
 }
 
 function ServerEvidence({ name, state, evidence, age_s: age, relay }) {
-  const [level, meaning] = SERVER_STATES[state] ?? [null, ""];
+  const [level, meaning, word = state] = SERVER_STATES[state] ?? [null, ""];
   const source = evidence && ` Evidence: ${evidence}, ${duration(age)} ago.`;
   return html`
     <li>
-      <p><strong>${plain(name)}</strong> <${Pill} level=${level}>${state}<//></p>
+      <p><strong>${plain(name)}</strong> <${Pill} level=${level}>${word}<//></p>
       <p class="quiet small">${meaning}${relay && ` Relay: ${relay}.`}${source}</p>
     </li>`;
 }
@@ -116,7 +116,7 @@ const InForce = ({ subnet }) => html`
   <${Panel} title="What clients get" tools=${html`<a href=${href("devices", "", { subnet: subnet.network })}>Show devices</a>`}>
     <${Usage} of=${subnet} name=${subnet.network} />
     <${Facts} rows=${[
-      ["Ranges", subnet.ranges.join(", ")], ["Routers", subnet.routers?.join(", ")], ["DNS servers", subnet.dns_servers.join(", ")],
+      ["Ranges", subnet.ranges.join(", ")], ["Routers", subnet.routers && (subnet.routers.join(", ") || "none")], ["DNS servers", subnet.dns_servers.join(", ")],
       ["Lease time", duration(subnet.lease_time_s)], ["Interfaces", subnet.interfaces.join(", ")], ["Relay agents", subnet.relays.join(", ")],
       ...(subnet.prefix_pools ?? []).map((pool) => [`Prefixes /${pool.length}`, html`
         <a href=${href("devices", "", { subnet: pool.prefix })}>${pool.prefix}</a><${Usage} of=${pool} name=${pool.prefix} />`]),
