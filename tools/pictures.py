@@ -1,6 +1,6 @@
 """Take the screenshots in docs/images from a running testbed.
 
-Usage (as root): python -m tools.pictures. Needs Debian's chromium, and takes a quarter of an hour.
+Usage (as root): PYTHONPATH=tests python -m tools.pictures. Needs Debian's chromium, and takes five minutes.
 With the argument "mesh", it takes only the picture of ``network-test play``, in a minute.
 """
 
@@ -24,7 +24,6 @@ from typing import IO
 from playwright.sync_api import Page, sync_playwright
 from rich.console import Console
 from rich.text import Text
-from tests.support.testbed.mesh import Mesh
 
 from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE
 from ddhcp.core import dotted
@@ -34,6 +33,8 @@ from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.forwarder import Forwarder
 from ddhcp.testbed.links import Netlink
+from support.hosts import Switch
+from support.testbed.mesh import Mesh
 
 ROOT = Path(__file__).resolve().parent.parent
 IMAGES = ROOT / "docs" / "images"
@@ -70,7 +71,7 @@ TOKEN = os.urandom(16).hex()
 COLUMNS = 100
 ROWS = 34
 TIMEOUT_S = 30
-SETTLE_S = 900  # of everyday traffic, which the charts show
+SETTLE_S = 90  # of everyday traffic
 VISITORS = 24
 PLAY_TIMEOUT_MS = 180_000
 MARGIN = 14  # pixels below the last box of a picture
@@ -160,7 +161,7 @@ def running_mesh(directory: Path) -> Iterator[tuple[Mesh, str]]:
             for client in group.clients.values():
                 client.start(time.monotonic())
                 run_clients(groups, 0.4)
-        # The charts begin with the daemon, so a restart keeps the set-up out of them.
+        # The counters begin with the daemon, so a restart keeps the set-up out of them.
         mesh.nodes[0].stop()
         mesh.start(0, *arguments[0], "--http", f"unix:{directory}/http.sock", "--http-token-file", str(token))
         everyday_traffic(groups, visitors)
@@ -203,11 +204,11 @@ def terminal(mesh: Mesh, name: str, *arguments: str) -> None:
 
 
 def dashboard(url: str) -> None:
-    """Take light, dark and phone screenshots of the dashboard."""
+    """Take dark and phone screenshots of the dashboard."""
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_FLAGS)
         for name, scheme, width, height, address in (
-            ("dashboard-light", "light", 1280, 734, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
+            ("dashboard-dark", "dark", 1280, 876, "subnets/10.0.0.0/20"),
             ("dashboard-phone", "light", 390, 844, "devices"),
         ):  # fmt: skip
             context = browser.new_context(viewport={"width": width, "height": height}, color_scheme=scheme)
@@ -229,9 +230,44 @@ def dashboard(url: str) -> None:
         browser.close()
 
 
+@contextlib.contextmanager
+def overview(link: str, name: str) -> Iterator[Page]:
+    """Open an Overview. At the end, save its verdict, tiles and events as docs/images/NAME.png."""
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_FLAGS)
+        page = browser.new_page(viewport={"width": 1280, "height": 1200}, color_scheme="light", device_scale_factor=1.5)
+        page.set_default_timeout(PLAY_TIMEOUT_MS)
+        page.goto(link)
+        yield page
+        bottom = page.locator(".glance").evaluate("box => box.getBoundingClientRect().bottom")
+        page.screenshot(
+            path=str(IMAGES / f"{name}.png"),
+            clip={"x": 0, "y": 0, "width": 1280, "height": bottom + MARGIN},
+            animations="disabled",
+        )
+        browser.close()
+
+
+def survivor(directory: Path) -> None:
+    """Take a screenshot of the Overview of a pair's survivor, through which three devices have just renewed."""
+    with contextlib.closing(Switch(directory)) as switch:
+        cellar = switch.host("cellar", "192.168.1.2")
+        garage = switch.host("garage", "192.168.1.3")
+        printed = garage.json("ddhcp init")
+        devices = clients(0)
+        switch.lease(devices[:9])
+        cellar.run(printed["join_command"])
+        switch.lease(devices[9:])
+        with overview(printed["dashboard"].replace("192.168.1.3", "192.168.1.2"), "dashboard-light") as page:
+            page.wait_for_timeout(1000 * SETTLE_S)  # the partners share out their free addresses
+            garage.close()
+            page.locator("#problems").wait_for()
+            switch.lease(devices[:3])
+            page.locator("[data-kind=kept]").nth(2).wait_for()
+
+
 def lose_a_node(page: Page, terminal_input: IO[str] | None) -> None:
     """Let events gather, stop the first node, and wait until the page shows its loss and a roam."""
-    page.set_default_timeout(PLAY_TIMEOUT_MS)
     page.locator("#latest li").nth(3).wait_for()
     print("stop bakery", file=terminal_input, flush=True)
     page.locator("main:has(#problems):has([data-kind=lost]) .trail p").wait_for()
@@ -243,20 +279,8 @@ def playground() -> None:
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as mesh:
         try:
             link = next(line.strip() for line in mesh.stdout or () if "#token=" in line)
-            with sync_playwright() as playwright:
-                browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_FLAGS)
-                page = browser.new_context(
-                    viewport={"width": 1280, "height": 1200}, color_scheme="light", device_scale_factor=1.5
-                ).new_page()
-                page.goto(link)
+            with overview(link, "dashboard-mesh") as page:
                 lose_a_node(page, mesh.stdin)
-                bottom = page.locator(".glance").evaluate("box => box.getBoundingClientRect().bottom")
-                page.screenshot(
-                    path=str(IMAGES / "dashboard-mesh.png"),
-                    clip={"x": 0, "y": 0, "width": 1280, "height": bottom + MARGIN},
-                    animations="disabled",
-                )
-                browser.close()
         finally:
             mesh.communicate("quit\n")
 
@@ -273,6 +297,7 @@ def main() -> None:
         netlink.set_up(netlink.links()["lo"].index)
     with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(1) as elsewhere:
         place = Path(directory)
+        survivor(place)
         work = running_mesh(place)
         mesh, moved = elsewhere.submit(work.__enter__).result()
         try:
