@@ -7,10 +7,12 @@ import pytest
 from ddhcp.sim.evaluation.mesh import Mesh, Run
 
 
-@pytest.mark.parametrize("boot_together", [False, True])
-def test_one_neighbour_is_not_taken_for_the_whole_mesh(boot_together):
+@pytest.mark.parametrize(("boot_together", "is_classic"), [(False, False), (True, False), (True, True)])
+def test_one_neighbour_is_not_taken_for_the_whole_mesh(boot_together, is_classic):
     """Two nodes boot on an island. A phone brings an address from a block in which the mainland has other devices."""
-    mesh = Mesh(Run("ours", 3, clients=3), pool_prefix_len=17)
+    mesh = Mesh(Run("classic", 3, clients=3), pool_prefix_len=17)
+    for node in (0, 2) if is_classic else (0, 1, 2):
+        mesh.exchange_daemon(node)
     mesh.start()
     mesh.populate()
     phone = mesh.clients_at(2)[0]
@@ -61,12 +63,13 @@ def test_beside_a_classic_node_devices_do_not_wait_for_the_long_learning_phase()
     mesh = Mesh(Run("classic", 3, clients=1), pool_prefix_len=17)
     mesh.exchange_daemon(0)
     mesh.exchange_daemon(1)
+    mesh.engine.after(120.5, mesh.hosts[2]._announce, [7])  # so that the booting node knows of this one
     boot_a_house(mesh, 0)
-    assert mesh.waits_s()[-1] < 10
+    assert mesh.waits_s()[-1] < 3
 
 
 def test_after_a_common_boot_each_device_soon_has_an_address_of_its_own_node():
-    mesh = Mesh(Run("ours", 10, clients=2), pool_prefix_len=17)
+    mesh = Mesh(Run("ours", 10), pool_prefix_len=17)
     mesh.start_all(5)
     mesh.let_arrive(mesh.clients.values(), 10)
     mesh.run_for(36)

@@ -61,8 +61,9 @@ def test_devices_that_have_roamed_to_a_classic_node_keep_their_addresses(replace
     assert_unharmed(mesh)
 
 
+@pytest.mark.parametrize("interruption", [None, Mesh.stop, Mesh.crash])
 @pytest.mark.parametrize("replaced", [[1], []])
-def test_no_newcomer_gets_the_address_of_a_sleeping_device(replaced):
+def test_no_newcomer_gets_the_address_of_a_sleeping_device(replaced, interruption):
     mesh = community(replaced=replaced)
     sleeper = mesh.clients_at(0)[0]
     mesh.connect(sleeper, 0)
@@ -70,11 +71,30 @@ def test_no_newcomer_gets_the_address_of_a_sleeping_device(replaced):
     sleeper.go_off()
     exchange(mesh, 0)
     mesh.run_for(LEASE_S / 2)
+    for _ in range(2 if interruption else 0):
+        interruption(mesh, 0)
+        mesh.run_for(10)
+        mesh.restart(0)
+        mesh.run_for(5)
     for client in mesh.clients_at(1) * 3:
         mesh.replace_device(client, 0)
         mesh.run_for(10)
     mesh.connect(sleeper, 0)
     mesh.run_for(10)
+    assert_unharmed(mesh)
+
+
+@pytest.mark.parametrize("interruption", [Mesh.stop, Mesh.crash])
+def test_the_new_daemon_may_restart_before_any_device_has_renewed(interruption):
+    mesh = community(replaced=[1])
+    exchange(mesh, 0)
+    mesh.run_for(1)
+    interruption(mesh, 0)
+    mesh.run_for(30)
+    mesh.restart(0)
+    for client in mesh.clients_at(1):
+        mesh.replace_device(client, 0)
+    mesh.run_for(2 * LEASE_S)
     assert_unharmed(mesh)
 
 
@@ -136,6 +156,13 @@ def test_a_rolled_back_node_holds_up_no_address_and_is_not_probed():
     mesh.run_for(5 * LEASE_S)
     assert {lease.state for lease in mesh.hosts[1].node.leases()} <= {"expired"}
     assert "bytes of SYNC" not in mesh.take_traffic().figures()
+
+
+def test_a_rolled_back_node_is_not_reported_as_missing():
+    mesh = rolled_back()
+    inspect, now = mesh.hosts[1].node.inspect, mesh.hosts[1].now()
+    assert [(peer.state, peer.software) for peer in inspect.peers(now)] == [("up", "")]
+    assert (inspect.redundancy(now).peers, inspect.redundancy(now).unreplicated) == ((), 0)
 
 
 @pytest.mark.slow

@@ -194,6 +194,27 @@ def test_an_address_that_a_rebooted_node_withholds_is_refused_at_once(at):
     assert mesh.exchange(c.REQUEST, 99, at, ciaddr=mesh.held[absent]) is None  # its lease may be a forgotten one
     assert mesh.exchange(c.REQUEST, absent, at, options=[(50, mesh.held[absent])]).message_type == c.NAK
     assert mesh.reboot([present], at) == {300}
+    assert not mesh.nodes[0]._components.authority.is_withheld(mesh.held[present], mesh.now)
+
+
+def test_an_address_of_a_node_that_is_down_is_not_refused_before_the_takeover():
+    mesh = Mesh(2)
+    absent, _ = mesh.arrive(2, at=0)
+    mesh.give_back(absent, 0)
+    mesh.run_for(20)
+    mesh.stop(0)
+    mesh.declare_down(0, at=1)
+    assert mesh.exchange(c.REQUEST, absent, 1, options=[(50, mesh.held[absent])]) is None
+
+
+def test_a_partner_without_its_disk_does_not_refuse_a_lease_that_it_has_forgotten():
+    lan = VirtualLan(2)
+    lan.partition()
+    (client,) = lan.arrive(1, at=0)
+    lan.partition(is_cut=False)
+    lan.restart_with_new_disk(0)
+    lan.run_for(30)
+    assert lan.exchange(c.REQUEST, client, 0, options=[(50, lan.held[client])]) is None
 
 
 def test_a_withheld_address_is_not_refused_while_a_replica_is_unheard():

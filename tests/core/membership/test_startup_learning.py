@@ -8,8 +8,10 @@ from itertools import count
 import pytest
 
 from ddhcp.core import Node, NodeConfig, Pool
+from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from ddhcp.swarm import SwarmCodec
 from support.roaming_helpers import SERVER_ID, message, replies_to
 from support.virtual_swarm import VirtualSwarm
 
@@ -135,3 +137,18 @@ def test_at_20_percent_loss_99_of_100_joining_nodes_own_a_block_and_serve_within
         swarm.run_until(began + 30)
         slow += offered is None or not swarm.disks[-1].blocks
     assert slow <= 1
+
+
+@pytest.mark.parametrize("is_inquired", [False, True])
+def test_only_unforeseen_claims_prolong_the_learning_and_a_client_does_not_wait_for_its_end(is_inquired) -> None:
+    swarm = mesh_without_its_last_node(ROUTER, 2)
+    swarm.cut = lambda sender, receiver: False
+    swarm.restart(1, Disk())
+    swarm.client_sends(1, message(c.DISCOVER, 1, next(XIDS)))
+    codec = SwarmCodec(swarm.server_mac(0) + bytes(2), ROUTER.pool.prefix, 22, 4)
+    for index in range(100, 116):
+        for data in [codec.inquire([index])] * is_inquired + [codec.update_claim([(index, 300)])]:
+            swarm.feed(1, e.SwarmReceived(data, swarm.addresses[0], True))
+        swarm.run_for(0.5)
+    assert ((1, ("endlearning",)) in swarm.hooks) == is_inquired
+    assert swarm.answers

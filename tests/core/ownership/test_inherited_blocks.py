@@ -10,6 +10,7 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.authority.states import HELD
 from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.ownership.inherited_blocks import MAX_FOR_RENEWALS
 from ddhcp.core.policy import Policy
@@ -29,6 +30,7 @@ from support.claims import (
     swarm_of,
 )
 from support.swarm_helpers import FULL_S, PEER, chaddr, lease, message
+from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
 CODEC = SwarmCodec(CLASSIC_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
@@ -107,6 +109,23 @@ def test_a_reminder_makes_a_node_announce_and_hold_the_block(is_closed):
     assert held(swarm) == 1
 
 
+def test_an_inherited_block_stays_closed_when_its_node_stops():
+    swarm = swarm_of(2)
+    remind(swarm)
+    swarm.feed(0, e.Stop())
+    swarm.run_for(LEASE_S - 100)
+    assert states(swarm) == [2]
+
+
+@pytest.mark.parametrize(("expects_mesh", "is_avoided"), [(True, True), (False, False)])
+def test_a_first_node_that_has_heard_nobody_yet_gives_newcomers_other_blocks(expects_mesh, is_avoided):
+    lan = VirtualLan(1, pool=Pool(POOL.prefix, 24, 4), expects_mesh=expects_mesh)
+    index = max(set(range(60)) - owned(lan, range(1)))
+    assert lan.exchange(c.REQUEST, 99, ciaddr=POOL.prefix + 4 * index).message_type == c.ACK
+    blocks = {(lan.held[client] - POOL.prefix) // 4 for client in lan.arrive(12)}
+    assert (index not in blocks) == is_avoided
+
+
 @pytest.mark.parametrize("obstacle", ["claimed", "released", "late", "observer", "another node's", "outside the pool"])
 def test_a_node_that_knows_better_ignores_a_reminder(obstacle):
     swarm = swarm_of(1, serves_clients=obstacle != "observer")
@@ -116,25 +135,37 @@ def test_a_node_that_knows_better_ignores_a_reminder(obstacle):
         receive_classic_claim(swarm, 0)
     swarm.run_for(LEASE_S if obstacle == "late" else 0)
     index = POOL.block_count if obstacle == "outside the pool" else BLOCK
-    remind(swarm, index, owner=PEER if obstacle == "another node's" else None)
-    assert index not in owned(swarm, range(1))
+    remind(swarm, index, owner=PEER[::-1] if obstacle == "another node's" else None)
+    assert held(swarm) == 0
+
+
+def test_a_reminder_does_not_hold_a_block_that_this_node_has_stored():
+    swarm = swarm_of(1)
+    index = POOL.index_of(lease(swarm, 0))
+    swarm.stopped.add(0)
+    swarm.run_for(FULL_S + 10)
+    swarm.restart(0)
+    swarm.run_for(0.1)
+    remind(swarm, index)
+    assert states(swarm, index) == [3], "its claim has expired, so the node must inquire"
 
 
 @pytest.mark.parametrize(
-    "obstacle", [None, "ddhcp peer", "no peer", "just started", "not authoritative", "not in use", "claimed"]
+    "obstacle", [None, "ddhcp peer", "no peer", "just started", "not authoritative", "not in use", "claimed", "late"]
 )
 def test_only_the_first_ddhcp_node_adopts_a_block_for_a_renewal(obstacle):
     swarm = swarm_of(1 + (obstacle == "ddhcp peer"), policy=Policy(authoritative=obstacle != "not authoritative"))
     if obstacle == "just started":
         swarm.restart(0, Disk())
+    swarm.run_for(LEASE_S if obstacle == "late" else 0)
     if obstacle != "no peer":
         receive_classic_claim(swarm, index=BLOCK + 1)
     if obstacle == "claimed":
         remind(swarm, is_possible=False)
     fields = {"o50": ADDRESS} if obstacle == "not in use" else {"ciaddr": ADDRESS}
     swarm.client_sends(0, message(c.REQUEST, **fields))
-    swarm.run_for(5)
-    assert held(swarm) == (obstacle is None)
+    swarm.run_for(2.5)
+    assert swarm.nodes[0].statistics().get("swarm.blocks_adopted", 0) == (obstacle is None)
 
 
 @pytest.mark.parametrize(("lease_s", "adopted"), [(0, 1), (LEASE_S, 0)])
@@ -175,3 +206,35 @@ def test_a_peer_counts_as_rolled_back_without_a_sign_of_ddhcp(sign):
     swarm.run_for(1 if sign == "delayed claim" else 60)
     multicast_to_all(swarm, CODEC.update_claim([(BLOCK, 60), (BLOCK + 1, FULL_S if sign == "long claim" else 60)]))
     assert greet(swarm, incarnation=b"\x07" * 8) == ([] if sign else [BLOCK, BLOCK + 1])
+    assert the_peer(swarm).restarted_at == swarm.now, "it may have lost its disk, if only its HELLO was lost"
+
+
+def the_peer(swarm):
+    (peer,) = swarm.nodes[0]._components.peers
+    return peer
+
+
+def test_a_peer_that_never_sent_a_hello_is_not_rolled_back():
+    swarm = swarm_of(1)
+    receive_classic_claim(swarm)
+    assert the_peer(swarm).last_sign_at == swarm.now
+
+
+def test_a_partner_is_never_taken_for_a_classic_node():
+    lan = VirtualLan(2, pool=POOL)
+    lan.stop(1)
+    lan.run_for(60)
+    multicast_to_all(lan, CODEC.update_claim([(BLOCK, 60)]), lan.addresses[1])
+    assert the_peer(lan).is_ddhcp
+
+
+def test_a_loss_that_is_reported_late_closes_a_new_block_but_not_an_inherited_one():
+    swarm = swarm_of(1)
+    (new,) = owned(swarm, range(1))
+    remind(swarm)
+    components = swarm.nodes[0]._components
+    components.data_loss.check(5, swarm.now)
+    swarm.feed(0, e.Wake())
+    swarm.run_for(5)
+    assert not components.authority.state(new, swarm.now).is_allocating
+    assert components.authority.state(BLOCK, swarm.now) is HELD

@@ -245,13 +245,8 @@ def test_an_adopter_does_not_rely_on_the_former_owners_claim_lifetime() -> None:
     receive_classic_claim(swarm, 6000)
     swarm.run_for(5500)
     newcomer = SwarmCodec(b"\x05" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
-    multicast_to_all(swarm, newcomer.inquire([BLOCK]), b"\xfe\x80" + bytes(13) + b"\x66")
+    effects = swarm.feed(0, e.SwarmReceived(newcomer.inquire([BLOCK]), b"\xfe\x80" + bytes(13) + b"\x66", True))
     assert states(swarm) == [4]
-    swarm.now += 0.001
-    restart_the_owner(swarm)
-    effects = swarm.feed(0, e.DhcpReceived("client0", message(c.REQUEST, 1, o50=ADDRESS).encode(), 0, 0xFFFFFFFF))
-    swarm.now += 1.0
-    effects += swarm.feed(0, e.Wake())
     promised = [
         claim.timeout_s
         for effect in effects
@@ -260,7 +255,7 @@ def test_an_adopter_does_not_rely_on_the_former_owners_claim_lifetime() -> None:
         if claim.index == BLOCK
     ]
     assert promised
-    assert max(promised) > LEASE_S
+    assert min(promised) == 2 * LEASE_S + 100, "unknown leases may run in the block"
 
 
 def test_retransmissions_for_a_silent_owners_address_share_one_wait() -> None:

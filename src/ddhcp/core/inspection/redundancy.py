@@ -81,7 +81,7 @@ class RedundancyInspection(Component):
         peers = tuple(
             self._peer_view(peer, name_of(peer.address), takeover_s, now)
             for peer in watched
-            if peer.address not in self._peers.retired
+            if self._is_expected(peer.address)
         )
         return RedundancyView(
             leases=leases.leased_count + leases.replica_count,
@@ -111,18 +111,24 @@ class RedundancyInspection(Component):
         views = []
         for peer in self._peers:
             is_watched = self._components.channels.is_watched(peer)
-            if (peer.is_ddhcp or is_watched or peer.is_down) and peer.address not in self._peers.retired:
+            if (peer.is_ddhcp or is_watched or peer.is_down) and self._is_expected(peer.address):
                 view = self._peer_view(peer, name_of(peer.address), 0.0, now)
                 is_gone = not is_watched and view.state == "up" and not peer.is_up
                 views.append(replace(view, state="unreachable") if is_gone else view)
         return views
 
+    def _is_expected(self, node: NodeIdentity) -> bool:
+        """Return False for a node that the operator has retired, or rolled back to ddhcpd."""
+        peer = self._peers.get(node)
+        return node not in self._peers.retired and not (peer is not None and peer.is_rolled_back)
+
     def _lacks_replicas(self, replicas: ReplicaSet, *, knows_candidate: bool) -> bool:
         """Return whether fewer reachable peers have a block's leases than intended. A lone server needs none."""
         expected = [*self._peers.partners, *replicas.members]
-        has_had_peers = any(node not in (SELF, NOBODY) and node not in self._peers.retired for node in expected)
+        has_had_peers = any(node not in (SELF, NOBODY) and self._is_expected(node) for node in expected)
         # A swarm may have fewer nodes than the configured copies need. But if all peers are down, one copy is missing.
-        possible = max(len(replicas.peers), 1 if has_had_peers or knows_candidate else 0)
+        members = sum(not peer.is_rolled_back for peer in replicas.peers)
+        possible = max(members, 1 if has_had_peers or knows_candidate else 0)
         wanted = min(self._context.config.replicas, possible)
         joining = [node for node in replicas.uncompared if not replicas.has_active(node)]
         reachable = [peer for peer in replicas.peers if not (peer.is_unreachable or peer.has_failed)]

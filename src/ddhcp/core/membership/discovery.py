@@ -129,6 +129,7 @@ class PeerDiscovery(Component):
             return
         if all(claim.timeout_s <= self._context.config.block_timeout_s for claim in claims):
             peer.is_ddhcp = False
+            peer.software = ""
 
     def identify(self, peer: Peer, now: float) -> None:
         """Ask an unidentified peer to identify itself (HELLO), with exponential backoff."""

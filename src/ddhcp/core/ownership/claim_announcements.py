@@ -131,7 +131,10 @@ class Announcer(Component):
         )
 
     def _needs_claim_without_leases(self, block: Block) -> bool:
-        """Return whether replicas may renew leases in a block, or its absent clients must outlast a restart."""
+        """Return whether a block may have unknown leases or renewals, or its absent clients must outlast a restart."""
+        replicas = self._replica_sets.get(block.index)
+        if replicas is not None and replicas.adopted_at is not None and replicas.unknown_leases_until is not None:
+            return True
         return self._replica_sets.is_shared(block.index) or self._leases.is_kept_for_absent(block.index)
 
     def prolong(self, block: Block, lease_s: int, now: float) -> None:

@@ -112,9 +112,11 @@ class PeerClaims(Component):
         replicas = self._replica_sets.get(claim.index)
         is_of_member = replicas is not None and claim.owner in replicas.members
         if is_in_force and claim.index in self._table.ours and not is_of_member:
-            # This node had adopted the block from that peer, and still needs consent.
+            # This node had adopted the block from that peer, and still needs consent. Unknown leases may still run.
             self._activity.on_indirect_claim(claim.owner, claim.owner_id, claim.closed_until, now)
             self._own_blocks.hold_adopted(claim.index, now)
+            leases_end_at = now + self._context.longest_lease_s + CLAIM_MARGIN_S
+            self._own_blocks.hold(claim.index, min(claim.closed_until, leases_end_at))
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_in_force or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forget(claim.index, now)

@@ -102,11 +102,12 @@ class Silences:
             remember(self._lost_claims, index, (node, now), MAX_FREED)
 
     def note_wanted(self, index: BlockIndex, now: float) -> None:
-        """When a client asks for an address of a free block while this node may be cut off, defer that block.
+        """When a client asks for an address of a free block at a mesh node that has heard nobody, defer that block.
 
         The rest of the mesh may be leasing the block's other addresses.
         """
-        if self._sharing.may_be_cut_off:
+        is_alone_in_mesh = not self._peers and self._sharing.is_mesh_node and not self._context.config.has_registry
+        if is_alone_in_mesh or self._sharing.may_be_cut_off:
             remember(self._lost_claims, index, (MAINLAND, now), MAX_FREED)
 
     def note_renewed(self, index: BlockIndex, now: float) -> None:
@@ -179,7 +180,7 @@ class Silences:
         # Deferred addresses are always checked. The other free addresses are skipped if their rank cannot rise.
         addresses = list(self._leases.deferred_in(index))
         is_nobody_silent = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
-        if not is_nobody_silent or self._sharing.may_be_cut_off or self._other_sizes.is_claimed(index):
+        if not is_nobody_silent or self._unheard_owner(index) == MAINLAND or self._other_sizes.is_claimed(index):
             addresses += self._leases.unbound_at(index, SELF)
         else:
             addresses += self._leases.with_ended_lease(index)

@@ -155,6 +155,7 @@ def test_after_the_ack_a_clients_repeater_answers_for_that_client(by, verdict):
     wire = BehindRepeater()
     bound = wire.lease(1)
     wire.feed(e.AddressProbed("client0", bound, True, by))
+    assert bool(wire.logged("address-in-use")) == (by == PRINTER)
     assert wire.ask(request(1, ciaddr=bound)).kind == verdict
 
 
