@@ -64,7 +64,7 @@ STATUS_FINDINGS: Final = (
     # --- partners and other servers
     FindingType(
         "peer-missing",
-        "Server missing",
+        "Server unreachable",
         "A partner, or a server with copies of leases, is unreachable.",
         "Start that server, or retire it if it will stay off.",
         Impact.FAILOVER,

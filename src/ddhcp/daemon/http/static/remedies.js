@@ -60,16 +60,19 @@ export function Remedy({ command, node, values, isSmall }) {
   return html`<${Action} run=${run}>${change.title}<//>`;
 }
 
+// The pages have one word for a server without contact. The JSON and the alerts keep the title that filters expect.
+const shown = (title) => title.replace("Server unreachable", "Server missing");
+
 // `networks`: the subnets that have a page.
 export function Problem({ problem: { level, title, text, remedies, subnets, dashboard_page: page, consequences = [] }, networks }) {
   const named = subnets.filter((network) => networks.includes(network)).slice(0, MAX_LINKS);
   return html`
     <li class="problem" data-level=${level}>
-      <strong><span>${level}</span>${title && `: ${title}`}</strong>
+      <strong><span>${level}</span>${title && `: ${shown(title)}`}</strong>
       ${text.split("\n").map((paragraph) => html`<p><${Prose} text=${paragraph} /></p>`)}
       ${consequences.length > 0 && html`
         <details>
-          <summary>Same cause: ${[...new Set(consequences.map((each) => each.title))].join("; ")}</summary>
+          <summary>Same cause: ${[...new Set(consequences.map((each) => shown(each.title)))].join("; ")}</summary>
           ${consequences.map((each) => html`<p><${Prose} text=${each.text} /></p>`)}
         </details>`}
       <div class="tools">
