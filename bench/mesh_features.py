@@ -6,6 +6,7 @@ Each mesh has a key, DHCPv6 and the mesh guide's timers, takes 12 minutes, and g
 from __future__ import annotations
 
 import argparse
+import itertools
 import json
 import random
 import secrets
@@ -33,6 +34,7 @@ from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 DEVICES_PER_NODE = 5
 STEP_S = 0.5
 RETRY_S = 10.0
+ARRIVAL_S = 1.0  # between two visitors of a node
 WRITTEN = "MB written per node and day"
 ALERT_URL = "http://127.0.0.1:9/"  # in each node's own namespace, where nothing listens
 SETTINGS = f"""
@@ -94,6 +96,21 @@ class Devices:
             tap.read()
             select.select(self._groups, [], [], STEP_S)
 
+    def receive_visitors(self, per_node: int, tap: MeshTap) -> None:
+        """Let visitors come to each node and leave without a release, and wait until their leases have ended."""
+        numbers = itertools.count(len(self._clients))
+        visits = []
+        for _ in range(per_node):
+            for group in self._groups:
+                visitor = _device(next(numbers))
+                group.clients[visitor.mac] = visitor
+                visits.append((group, visitor))
+            self.live(ARRIVAL_S, tap)
+        self.live(RETRY_S, tap)
+        for group, visitor in visits:
+            del group.clients[visitor.mac]
+        self.live(DEFAULT_LEASE_TIME_S, tap)
+
     def leases(self) -> int:
         """Return the number of leases that the devices have."""
         return sum(map(bool, [*(client.address for client in self._clients), *self._clients6.addresses]))
@@ -115,8 +132,11 @@ def _private_file(path: Path, text: str) -> Path:
     return path
 
 
-def measure(nodes: int, has_features: bool, seconds: float, directory: Path) -> dict[str, float]:
-    """Let the devices arrive and the mesh settle, and return the figures of the following ``seconds``."""
+def measure(nodes: int, has_features: bool, seconds: float, directory: Path, visitors: int = 0) -> dict[str, float]:
+    """Let the devices arrive and the mesh settle, and return the figures of the following ``seconds``.
+
+    ``visitors``: how many devices have left each node before. The node keeps their blocks, as in an aged mesh.
+    """
     file = directory / "mesh.toml"
     key = _private_file(directory / "key", secrets.token_hex())
     urls = _private_file(directory / "urls", ALERT_URL)
@@ -129,6 +149,8 @@ def measure(nodes: int, has_features: bool, seconds: float, directory: Path) -> 
         swarm.start_all(DEFAULT_SPARE_LEASES)
         tap = MeshTap(nodes)
         with closing(Devices(nodes)) as devices:
+            if visitors:
+                devices.receive_visitors(visitors, tap)
             devices.live(1.2 * min(seconds, DEFAULT_LEASE_TIME_S), tap)
             tap.take()
             changes = devices.changes()
