@@ -15,7 +15,7 @@ from ddhcp.control_protocol.json_limits import MAX_DEPTH, MAX_STRING, MAX_VALUES
 from ddhcp.core.policy import Policy
 from ddhcp.daemon.api.forms.text import value_of
 from ddhcp.daemon.host_names import HostFinder
-from ddhcp.daemon.process.memory import RECLAIM_AFTER_BYTES, YOUNG_OBJECTS, Garbage
+from ddhcp.daemon.process.memory import RECLAIM_AFTER_BYTES, YOUNG_OBJECTS, Garbage, _trim
 from ddhcp.daemon.runtime.deferred import Deferred
 from ddhcp.daemon.runtime.one_at_a_time import MAX_WAITING, OneAtATime
 from ddhcp.daemon.shared_config import document, edits, records
@@ -129,10 +129,17 @@ def test_the_cache_keeps_what_is_in_force():
     assert parse("subnet", "7") is parsed[7]()
 
 
+@pytest.fixture
+def trimmed_heap():
+    """Memory that earlier tests have left would be reused or returned, and hide the growth."""
+    gc.collect()
+    _trim()
+
+
 @pytest.mark.parametrize(
     "make", [lambda: b"x" * 2 * RECLAIM_AFTER_BYTES, lambda: [object() for _ in range(600_000)]], ids=["large", "many"]
 )
-def test_an_old_cycle_is_collected_once_it_holds_much(make):
+def test_an_old_cycle_is_collected_once_it_holds_much(trimmed_heap, make):
     garbage = Garbage()
     garbage.watch()
     request = Deferred()
@@ -145,7 +152,7 @@ def test_an_old_cycle_is_collected_once_it_holds_much(make):
 
 
 @pytest.fixture
-def no_automatic_collection():
+def no_automatic_collection(trimmed_heap):
     gc.disable()
     yield
     gc.enable()
