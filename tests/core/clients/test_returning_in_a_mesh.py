@@ -194,7 +194,7 @@ def test_an_address_that_a_rebooted_node_withholds_is_refused_at_once(at):
     assert mesh.exchange(c.REQUEST, 99, at, ciaddr=mesh.held[absent]) is None  # its lease may be a forgotten one
     assert mesh.exchange(c.REQUEST, absent, at, options=[(50, mesh.held[absent])]).message_type == c.NAK
     assert mesh.reboot([present], at) == {300}
-    assert not mesh.nodes[0]._components.authority.is_withheld(mesh.held[present], mesh.now)
+    assert not mesh.nodes[0]._components.authority.is_unobtainable(mesh.held[present], mesh.now)
 
 
 def test_an_address_of_a_node_that_is_down_is_not_refused_before_the_takeover():

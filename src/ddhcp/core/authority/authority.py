@@ -306,7 +306,7 @@ class Authority(Component):
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
-    def is_withheld(self, address: Address, now: float) -> bool:
+    def is_unobtainable(self, address: Address, now: float) -> bool:
         """Return whether no node of a mesh will grant a free address, since this node has lost its disk.
 
         The other members have reported their leases, so a client would gain nothing by waiting for an answer.

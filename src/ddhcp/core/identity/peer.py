@@ -186,7 +186,7 @@ class Peer:
         return self.gone_at < math.inf
 
     @property
-    def is_rolled_back(self) -> bool:
+    def is_classic_again(self) -> bool:
         """Whether the peer ran ddhcp, and ddhcpd has taken its place."""
         return not self.is_ddhcp and self.met_at > -math.inf
 
@@ -199,7 +199,7 @@ class Peer:
     @property
     def last_sign_at(self) -> float:
         """When the peer was last heard on any link. A classic daemon in its place does not count."""
-        return self.stopped_at if self.is_rolled_back else max(self.heard_at, self.beacon_at)
+        return self.stopped_at if self.is_classic_again else max(self.heard_at, self.beacon_at)
 
     def has_beacon(self, heartbeat_s: float, now: float) -> bool:
         """Return whether a failover partner has recently shown on a client link that it is alive."""

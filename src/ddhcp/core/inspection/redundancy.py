@@ -120,14 +120,14 @@ class RedundancyInspection(Component):
     def _is_expected(self, node: NodeIdentity) -> bool:
         """Return False for a node that the operator has retired, or rolled back to ddhcpd."""
         peer = self._peers.get(node)
-        return node not in self._peers.retired and not (peer is not None and peer.is_rolled_back)
+        return node not in self._peers.retired and not (peer is not None and peer.is_classic_again)
 
     def _lacks_replicas(self, replicas: ReplicaSet, *, knows_candidate: bool) -> bool:
         """Return whether fewer reachable peers have a block's leases than intended. A lone server needs none."""
         expected = [*self._peers.partners, *replicas.members]
         has_had_peers = any(node not in (SELF, NOBODY) and self._is_expected(node) for node in expected)
         # A swarm may have fewer nodes than the configured copies need. But if all peers are down, one copy is missing.
-        members = sum(not peer.is_rolled_back for peer in replicas.peers)
+        members = sum(not peer.is_classic_again for peer in replicas.peers)
         possible = max(members, 1 if has_had_peers or knows_candidate else 0)
         wanted = min(self._context.config.replicas, possible)
         joining = [node for node in replicas.uncompared if not replicas.has_active(node)]

@@ -572,5 +572,5 @@ def _state_of(peer: Peer, now: float, *, has_carrier: bool, periods: int = 1) ->
     if peer.has_left:
         return "stopped"
     is_late = peer.expected_s > 0 and now - peer.heard_at > periods * peer.expected_s + LATE_S
-    is_unreachable = peer.is_unreachable and not peer.is_rolled_back  # ddhcpd acknowledges nothing
+    is_unreachable = peer.is_unreachable and not peer.is_classic_again  # ddhcpd acknowledges nothing
     return "silent" if is_late or is_unreachable or not has_carrier else "up"

@@ -30,6 +30,7 @@ from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_pl
 from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..instants import LONG_AGO
 from ..state.blocks import TRANSIT_S
+from ..state.claim_lifetime import may_be_classic_claim
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
 from .reply_jitter import MAX_SPREAD_S, spread_s
@@ -127,7 +128,7 @@ class PeerDiscovery(Component):
         has_stopped = max(peer.met_at, peer.restarted_at) <= peer.stopped_at < now - TRANSIT_S
         if not peer.is_ddhcp or not has_stopped or peer.partner_address:
             return
-        if all(claim.timeout_s <= self._context.config.block_timeout_s for claim in claims):
+        if all(may_be_classic_claim(self._context, claim.timeout_s) for claim in claims):
             peer.is_ddhcp = False
             peer.software = ""
 

@@ -18,7 +18,7 @@ from ..compat.capabilities import reads_possible_claims
 from ..identity.peer import Peer
 from ..membership.claim_sync import ClaimSync
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent, BlockState
-from ..state.claim_lifetime import CLAIM_MARGIN_S
+from ..state.claim_lifetime import last_lease_ends_at, may_be_classic_claim
 from ..state.component import Component, State
 from .block_claiming import BlockClaimer
 from .claim_announcements import Announcer, send_claims
@@ -56,8 +56,8 @@ class Inheritance(Component):
         send_claims(self._context, peer, claims, is_possible=True)
 
     def _may_be_classic(self, block: Block, owner: Peer) -> bool:
-        # ddhcp claims a block with leases for longer than the block timeout. Such a block belongs to its replicas.
-        return block.announced_at < owner.met_at and block.timeout_s <= self._context.config.block_timeout_s
+        # A block in which ddhcp had leases belongs to its replicas.
+        return block.announced_at < owner.met_at and may_be_classic_claim(self._context, block.timeout_s)
 
     def on_reminded(self, indices: list[BlockIndex], now: float) -> None:
         """Adopt the blocks that a peer lists under this node's name, unless this node knows better.
@@ -101,4 +101,4 @@ class Inheritance(Component):
 
     def _leases_end_at(self) -> float:
         """Return when the predecessor's last lease ends."""
-        return self._context.started_at + self._context.longest_lease_s + CLAIM_MARGIN_S
+        return last_lease_ends_at(self._context, self._context.started_at)

@@ -35,7 +35,7 @@ from ..state.blocks import (
     BlockEvent,
     BlockState,
 )
-from ..state.claim_lifetime import CLAIM_MARGIN_S
+from ..state.claim_lifetime import last_lease_ends_at
 from ..state.component import Component, State
 from ..state.replica_sets import ReplicaSet
 from ..state.silences import NOTICE_S
@@ -115,8 +115,7 @@ class PeerClaims(Component):
             # This node had adopted the block from that peer, and still needs consent. Unknown leases may still run.
             self._activity.on_indirect_claim(claim.owner, claim.owner_id, claim.closed_until, now)
             self._own_blocks.hold_adopted(claim.index, now)
-            leases_end_at = now + self._context.longest_lease_s + CLAIM_MARGIN_S
-            self._own_blocks.hold(claim.index, min(claim.closed_until, leases_end_at))
+            self._own_blocks.hold(claim.index, min(claim.closed_until, last_lease_ends_at(self._context, now)))
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_in_force or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forget(claim.index, now)
@@ -299,7 +298,7 @@ class PeerClaims(Component):
         replicas = self._replica_sets.get(block.index)
         if replicas is not None and not replicas.has_live(contender) and self._context.has(Safeguard.DISPUTES):
             self._replica_sets.note_contender(replicas, contender)
-            self._own_blocks.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
+            self._own_blocks.hold(block.index, last_lease_ends_at(self._context, now))
 
     def _free(self, index: BlockIndex, now: float) -> None:
         """Mark an address block as free because its owner has released it."""

@@ -450,7 +450,7 @@ class Channels(Component):
         """Return when to retransmit replication segments, or to probe an idle peer."""
         peer = channel.peer
         context = self._context
-        if peer.is_unreachable and peer.is_rolled_back:
+        if peer.is_unreachable and peer.is_classic_again:
             return math.inf  # ddhcpd would log each probe
         if not peer.is_unreachable and channel.in_flight:
             delay_s = RETRY_DELAYS_S[channel.attempts]

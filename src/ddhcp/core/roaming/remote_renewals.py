@@ -122,7 +122,7 @@ class RemoteRenewals(Component):
         elif refusal is Refusal.UNPROBED:
             retry = partial(self._on_renew, message, address, named, peer)
             self._probes.probe(address, client.scope, now, retry, peer.address + message.chaddr)
-        elif client.owns(lease) and self._authority.is_withheld(address, now):  # the client returns after its lease
+        elif client.owns(lease) and self._authority.is_unobtainable(address, now):  # the client returns after its lease
             self._refuse(message, address, Refusal.NOT_AVAILABLE.value, peer, now)
         elif self._authority.node_for(address, now) != SELF:  # whatever the refusal, another node decides
             self._pass_on(message, address, peer, now)

@@ -49,6 +49,16 @@ def signals_leases(timeout_s: int, block_timeout_s: int) -> bool:
     return (timeout_s > block_timeout_s and timeout_s % 2 == 0) or timeout_s == MAX_TIMEOUT_S
 
 
+def may_be_classic_claim(context: Context, timeout_s: int) -> bool:
+    """Return whether ddhcpd may have announced a claim lifetime. ddhcp claims a block with leases for longer."""
+    return timeout_s <= context.config.block_timeout_s
+
+
+def last_lease_ends_at(context: Context, granted_until: float) -> float:
+    """Return when the unknown leases of a node have surely ended, if that node granted none after ``granted_until``."""
+    return granted_until + context.longest_lease_s + CLAIM_MARGIN_S
+
+
 def beyond_leases_s(context: Context, timeout_s: int) -> float:
     """Return by how many seconds a ddhcp node's claim outlasts the longest lease in the address block."""
     has_leases = signals_leases(timeout_s, context.config.block_timeout_s)

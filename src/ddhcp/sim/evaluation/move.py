@@ -5,6 +5,7 @@ Halfway through, one node is rolled back to ddhcpd. It is replaced again at the 
 
 from __future__ import annotations
 
+from ...core.host_table import is_edge
 from ..host import KILL_AFTER_S
 from .lived_in import FULL, LivedIn, service_figures
 from .mesh import Mesh, Run
@@ -44,5 +45,5 @@ def move(run: Run, **changes: object) -> dict[str, float]:
         exchange(mesh, node)
         mesh.run_for(STEP_S)
         for address in mesh.lost_addresses[before:]:
-            renumbered[EDGE if address % 256 in (0, 255) else figure] += 1
+            renumbered[EDGE if is_edge(address) else figure] += 1
     return service_figures(mesh) | renumbered

@@ -383,8 +383,8 @@ class RequestHandler(Component):
         if is_authoritative and self._awaits_claim(exchange, address, now):
             return
         may_decide = is_authoritative and not self._authority.is_in_doubt(address, now)  # else a partner may know more
-        is_unobtainable = self._ownership.is_presumed_unowned(index, now) or self._authority.is_withheld(address, now)
-        if may_decide and not exchange.in_use and is_unobtainable:
+        is_futile = self._ownership.is_presumed_unowned(index, now) or self._authority.is_unobtainable(address, now)
+        if may_decide and not exchange.in_use and is_futile:
             # The client has been away for long, or comes from another network with the same prefix. A wrong refusal
             # costs an address that the client is not using yet, while silence keeps the client offline.
             self._replies.nak(exchange, "no-owner", address, now)
