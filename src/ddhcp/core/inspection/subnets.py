@@ -82,7 +82,7 @@ class SubnetInspection(Component):
         """Return the settings for the client at the request's ``ciaddr``; None if its subnet is not served here."""
         policies = self._policies
         network = self._leases.plan.network_at(Address(request.ciaddr))
-        if network is None or network not in policies.subnets.served() or not policies.links:
+        if network is None or network not in policies.subnets.served():
             return None
         attached = [name for name, networks in policies.subnets.on_links.items() if network in networks]
         link = policies.links[next(iter(attached or policies.links))]  # any link for a relayed subnet
