@@ -61,6 +61,19 @@ def test_devices_that_have_roamed_to_a_classic_node_keep_their_addresses(replace
     assert_unharmed(mesh)
 
 
+@pytest.mark.parametrize("hears_other_classic", [False, True])
+def test_a_device_may_roam_to_the_new_daemon_before_its_classic_owner_is_heard(hears_other_classic):
+    mesh = community(4, replaced=[2], timeout_s=GUIDES_TIMEOUT_S)
+    exchange(mesh, 0)
+    if hears_other_classic:  # which prolongs the learning phase
+        mesh.connect(mesh.clients_at(0)[0], 3)
+    mesh.run_for(5)
+    for client in mesh.clients_at(1):
+        mesh.connect(client, 0)
+    mesh.run_for(LEASE_S)
+    assert_unharmed(mesh)
+
+
 @pytest.mark.parametrize("interruption", [None, Mesh.stop, Mesh.crash])
 @pytest.mark.parametrize("replaced", [[1], []])
 def test_no_newcomer_gets_the_address_of_a_sleeping_device(replaced, interruption):

@@ -154,6 +154,27 @@ def test_a_misdirected_renewal_is_redirected_only_for_ddhcp_peers(is_ours: bool)
     assert [getattr(x, "payload", None) for x in answers] == ([redirect] if is_ours else [])
 
 
+def test_the_replicas_are_asked_if_a_redirect_names_a_node_that_never_answers() -> None:
+    swarm = claimed(8)
+    address = lease(swarm, 0)
+    swarm.run_for(1)
+    swarm.stopped.add(0)
+    visited = next(number for number in range(1, 8) if number not in swarm.storing(address))
+    assert not replies_to(swarm, visited, message(c.REQUEST, xid=9, ciaddr=address), 0.1)
+    redirect = swarm.nodes[0]._components.context.codec.write(Redirect(address, 9, chaddr(1), CLASSIC))
+    effects = swarm.feed(visited, e.SwarmReceived(redirect, swarm.addresses[0], False))
+    assert CLASSIC in [each.destination for each in effects if isinstance(each, f.SendUnicast)]
+    swarm.run_for(2)
+    assert (swarm.answers[-1].message.xid, swarm.answers[-1].message.yiaddr) == (9, address)
+
+
+def test_a_starting_node_asks_no_replicas_while_the_owners_are_about_to_answer() -> None:
+    swarm = VirtualSwarm(3, replace(CONFIG, learning_phase=True))
+    swarm.run_for(1)
+    replies_to(swarm, 0, message(c.REQUEST, ciaddr=POOL.prefix + 40), 1)
+    assert not swarm.nodes[0]._components.context.counters.get("direct.send_renewlease")
+
+
 def test_a_lease_from_a_classic_owner_is_limited_to_the_classic_lease_time() -> None:
     """ddhcpd echoes any requested lease time but applies its own."""
     swarm = claimed(1, replace(NO_REPLICAS, lease_time_s=7200))

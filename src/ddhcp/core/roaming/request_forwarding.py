@@ -108,7 +108,9 @@ class Forwarding(Component):
 
     def forward_to_replicas(self, request: ClientRequest, address: Address, lease_s: int, now: float) -> bool:
         """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
-        if not self._context.is_replicated or not self._context.has(Safeguard.GUARDIAN) or self._learning.is_running:
+        if not self._context.is_replicated or not self._context.has(Safeguard.GUARDIAN):
+            return False
+        if self._learning.ends_soon(now):  # the owner is about to answer; a classic one can take a minute
             return False
         if not any(stores_replicas(peer) and not peer.has_left for peer in self._peers):
             return False
@@ -149,7 +151,7 @@ class Forwarding(Component):
         if forward.owner:
             self._send_lease_message(RENEWLEASE, forward.owner, request, address, forward.lease_s, attempt)
         owner = self._peers.get(forward.owner)
-        may_be_replicated = not forward.owner or (owner is not None and may_have_replicas(owner))
+        may_be_replicated = owner is None or may_have_replicas(owner)
         tries_replicas = is_owner_silent if forward.owner else attempt <= UNKNOWN_OWNER_ATTEMPTS
         if tries_replicas and may_be_replicated and self._context.is_replicated:
             # The actual replicas may lie further along the ring, so each attempt asks more nodes.
@@ -192,7 +194,10 @@ class Forwarding(Component):
         self._answered(forward, lease_s if message.command == LEASEACK else 0)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Resend a forwarded REQUEST to the node that a peer's REDIRECT names. False if no request matches."""
+        """Resend a forwarded REQUEST to the node that a peer's REDIRECT names. False if no request matches.
+
+        That node may be unheard so far, since classic nodes do not answer this node's start.
+        """
         key = (message.xid, message.chaddr)
         forward = self.pending.get(key)
         if forward is None or forward.address != message.address:
@@ -202,7 +207,7 @@ class Forwarding(Component):
         if not is_trusted:
             return False
         is_new = message.owner not in (forward.owner, self._context.address)
-        if is_new and forward.redirects < MAX_REDIRECTS and self._peers.get(message.owner) is not None:
+        if is_new and forward.redirects < MAX_REDIRECTS:
             forward.redirects += 1
             forward.owner = message.owner
             self.pending.put(key, forward, now)
