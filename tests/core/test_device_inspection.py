@@ -42,10 +42,9 @@ def test_only_a_device_that_has_brought_its_lease_to_the_survivor_has_moved(rest
 def test_a_change_of_server_during_the_first_grant_is_no_move():
     lan = VirtualLan()
     (device,) = lan.arrive(1, at=0)
-    lan.run_for(0.5)
-    lan.renew_by_unicast([device], at=1)
-    lan.renew_by_unicast([device], at=0)
+    lan.reboot([device], at=1)
     lan.run_for(10)
+    assert lan.nodes[0].inspect.place(lan.held[device]) == lan.addresses[1]
     assert not lan.nodes[0].inspect.has_moved(lan.held[device])
 
 

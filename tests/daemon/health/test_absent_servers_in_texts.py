@@ -35,9 +35,11 @@ def test_a_block_of_an_unknown_owner_names_no_server():
 def test_the_addresses_that_a_stopped_partner_has_kept_are_not_called_free():
     lan = VirtualLan()
     lan.arrive(2)
-    lan.stop(1)
     host = Host(lan, 0)
-    said = [explained(host, address) for address in range(0x0A000080, 0x0A000100)]
+    pool = range(0x0A000080, 0x0A000100)
+    assert not any(map(lan.nodes[0].inspect.waits.absent_allocator, pool))
+    lan.stop(1)
+    said = [explained(host, address) for address in pool]
     assert sum("it is free" in each for each in said) == host.ask("status")["leases"]["free"]
     assert any("only the server at 10.0.0.3 may lease it" in each for each in said)
 
