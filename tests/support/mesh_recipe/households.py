@@ -16,6 +16,7 @@ _LIAR = "192.168.1.53"
 _MODEM = "192.168.100.1"  # behind the home router
 _PUBLIC_HOME_HOST = "192.0.2.1"
 _PUBLIC_PEER = "203.0.113.9"
+_ON_LINK_HOST = "198.18.0.1"  # in a second subnet of the home, which DHCP option 121 names
 _HOME_ROUTER_SERVICES = (
     "dnsmasq -k --conf-file=/dev/null --pid-file --port=0 --leasefile-ro --no-ping --enable-ra --ra-param=eth0,4 "
     "--dhcp-range=192.168.0.100,192.168.0.200 --dhcp-range=2001:db8:5::,ra-only"
@@ -34,15 +35,16 @@ def add_resolvconf(node: Node) -> None:
 
 def keep_homes_private(village: Village, uplink: Node, devices: list[Device]) -> None:
     step("Guests reach no host of a home, but for the one that its owner shares")
-    for address in (_FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST, _PUBLIC_PEER):
+    for address in (_FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST, _PUBLIC_PEER, _ON_LINK_HOST):
         village.cables.run(f"ip address add {address}/24 dev provider")
     uplink.network.run(f"""
+        ip route add 198.18.0.0/24 dev eth0 proto dhcp
         ip address add 203.0.113.10 peer {_PUBLIC_PEER} dev eth0  # as pppd does
         ip address add 192.0.2.2/24 dev eth0 noprefixroute  # as dhcpcd does
         ip route add 192.0.2.0/24 dev eth0 proto dhcp
     """)
     eventually(lambda: not devices[0].reaches(_PUBLIC_HOME_HOST), "the filter for a newly attached network")
-    for address in (HOME_ROUTER, _FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST, _PUBLIC_PEER):
+    for address in (HOME_ROUTER, _FILE_SERVER, _MODEM, _PUBLIC_HOME_HOST, _PUBLIC_PEER, _ON_LINK_HOST):
         assert uplink.network.reaches(address)
         assert not any(device.reaches(address) for device in devices), address
     uplink.change_setting(f"SHARED_NETWORKS={_FILE_SERVER}")
