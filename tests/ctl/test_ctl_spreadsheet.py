@@ -68,6 +68,8 @@ def test_columns_that_are_left_out_are_named(text: str, ignored: list[str]) -> N
     ("first", "second", "names", "ignored"),
     [
         ("10.0.0.1,nas", "10.0.0.2,24h", ["nas", ""], ["'24h' in row 2"]),
+        ("10.0.0.1,nas", "10.0.0.2,1h30m", ["nas", ""], ["'1h30m' in row 2"]),
+        ("10.0.0.1,nas", "10.0.0.2,2 days", ["nas", ""], ["'2 days' in row 2"]),
         ("10.0.0.1,infinite", "10.0.0.2,nas", ["", "nas"], ["'infinite' in row 1"]),
         ("10.0.0.1,nas", "10.0.0.2,3600", ["nas", ""], ["'3600' in row 2"]),
         ("10.0.0.1,nas", "10.0.0.2,set:red", ["nas", ""], ["'set:red' in row 2"]),

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from itertools import islice, takewhile
 from typing import Any, TextIO
 
-from ..console.durations import date_and_time
+from ..console.durations import date_and_time, read_seconds
 from ..control_protocol.client_ids import PREFIX
 from ..control_protocol.ipv6_subjects import prefix_text, read_prefix
 from ..settings.addresses import read_ipv4, read_mac
@@ -319,7 +319,7 @@ def _field_of(cell: str) -> str | None:
         return "address"
     if read_mac(cell):
         return "mac"
-    return None if _NO_NAME.fullmatch(cell) else "name"
+    return None if _NO_NAME.fullmatch(cell) or read_seconds(cell) else "name"
 
 
 def _host(fields: Mapping[str, str]) -> dict[str, Any]:
