@@ -21,7 +21,7 @@ PAGES = {
     "overview": ("", "#subnets tbody tr"),
     "clients": ("devices", "#devices tbody tr"),
     "reservations": ("devices?show=reserved", "#devices tbody tr"),
-    "device": ("devices/{mac}", "#device li"),
+    "device": ("devices/{mac}", "#leases li"),
     "subnets": ("subnets", "#subnets tbody tr"),
     "servers": ("servers", "#servers li, #nodes td"),
     "changes": ("changes", "#changes li"),
