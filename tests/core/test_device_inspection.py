@@ -73,3 +73,14 @@ def test_a_device_that_has_moved_to_another_subnet_is_known_by_its_later_lease(o
     lan = WatchedLan(1, policy=Policy(subnets=subnets))
     _, later = (lan.join(1, giaddr=relays[number]) for number in order)
     assert lan.nodes[0].inspect.lease_of(mac(1).ljust(16, b"\0")).address == later
+
+
+def test_a_mac_address_of_two_clients_is_known_by_a_running_lease_before_an_offer():
+    lan = WatchedLan(1)
+    lease_of = lan.nodes[0].inspect.lease_of
+    chaddr = mac(1).ljust(16, b"\0")
+    (offer,) = lan.tell(c.DISCOVER, 1, o61=b"\0host")
+    assert lease_of(chaddr).address == offer.yiaddr
+    leased = lan.join(1, o61=b"\0host")
+    (offer,) = lan.tell(c.DISCOVER, 1, o61=b"\0guest")
+    assert lease_of(chaddr).address == leased != offer.yiaddr

@@ -342,8 +342,8 @@ class Inspection(Component):
     def record_of(self, chaddr: bytes) -> StoredLease | None:
         """Return the latest binding of a client by its chaddr, or its replica."""
         # A client that has moved to another subnet keeps its former lease until that expires.
-        running = [lease for lease in self._leases.all_of(b"", chaddr) if lease.state is LEASED]
-        lease = max(running, key=lambda each: (each.renewed_at, each.expires_at), default=self._leases.of(b"", chaddr))
+        running = self._leases.all_leases(b"", chaddr)
+        lease = running[0] if running else self._leases.of(b"", chaddr)
         return lease.stored() if lease is not None else None
 
     def kept_leases(self) -> list[StoredLease]:
