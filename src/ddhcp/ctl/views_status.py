@@ -170,9 +170,8 @@ def _lease_rows(reply: replies.Status) -> Rows:
     leased4, leased6 = count_leases(reply)
     if not is_ipv6_only(reply):
         waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
-        here = (
-            f"{count(leases['offered'])} offered, {count(available_in(reply))} free on this server, {waiting} waiting"
-        )
+        where = "to lease from the shared pool" if reply.get("mesh_node") or reply.get("mesh") else "on this server"
+        here = f"{count(leases['offered'])} offered, {count(available_in(reply))} free {where}, {waiting} waiting"
         yield "pool", _pool(reply)
         yield "leases", f"{count(leased4)} leased, {here}"
     if ipv6 := reply.get("ipv6"):

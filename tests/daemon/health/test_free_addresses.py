@@ -173,3 +173,12 @@ def test_a_mesh_node_counts_no_address_as_free_while_it_can_get_none():
     addresses = Host(mesh, 0).status()["addresses"]
     assert len(mesh.held()) < 50
     assert addresses["available"] == 0 < addresses["free"]
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_mesh_node_does_not_call_the_pool_its_own(nodes):
+    status = Host(VirtualMesh(nodes, replace(MESH, pool=POOL, is_mesh_node=True)), 0).status()
+    said = f"{status['addresses']['available']} free to lease from the shared pool"
+    assert said in rendered(views_status.status(status))
+    with_partner = rendered(views_status.status(status | {"mesh_node": False}))
+    assert (said in with_partner) == (nodes > 1)
