@@ -303,6 +303,7 @@ class Status(NamedNode, KeyAndConfig):
     blocks: BlockCounts
     leases: Annotated[LeaseCounts, "In this node's own blocks"]
     peers: PeerCounts
+    alone: NotRequired[Annotated[bool, "This server knows of no other, present or missing, and uses no etcd"]]
     mesh: NotRequired[Annotated[Mesh | None, "Null for a single server, for failover partners, and with etcd"]]
     mesh_node: NotRequired[Annotated[bool, "This server shares its pool with other places, and has no partner"]]
     addresses: AddressCounts

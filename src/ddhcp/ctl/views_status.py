@@ -87,7 +87,7 @@ def _server_rows(reply: replies.Status, *, is_brief: bool = False) -> Rows:
         yield "server", name_and_address
     state = "stopping" if reply["stopping"] else _startup_state(reply) or "serving"
     yield "state", f"{state}, up {duration(reply['uptime_s'])}, ddhcp {_software(reply)}"
-    is_alone = not (reply["peers"]["known"] or reply.get("mesh") or reply.get("registry"))
+    is_alone = reply.get("alone")
     if is_alone and reply.get("mesh_node"):
         yield "role", "mesh node without peers. If it is to stay a single server, set mesh = false in its file"
     for peer in _replica_peers(reply):

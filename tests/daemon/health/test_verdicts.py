@@ -666,3 +666,11 @@ def test_the_status_says_when_a_lone_server_acts_as_a_mesh_node(nodes, expects_m
     host = Host(swarm, 0)
     swarm.run_for(10)
     assert ("role mesh node without peers" in on_a_terminal(host.ask("status"))) == is_said
+    assert host.ask("status")["alone"] == (nodes == 1)
+
+
+def test_a_node_that_knows_only_the_name_of_another_is_not_alone():
+    mesh = VirtualMesh(1)
+    mesh.feed(0, e.SightingsReported((e.Sighting(bytes(range(16)), bytes(8), "mast", 900),)))
+    status = Host(mesh, 0).status()
+    assert (status["peers"]["known"], status["alone"]) == (0, False)

@@ -229,3 +229,8 @@ def test_a_mesh_node_that_resumes_alone_promises_nothing():
     assert (verdict(mesh)["known"], verdict(mesh)["new"]) == ("some", "none")
     assert mesh.renew(known) == {0}
     assert not mesh.arrive(1)
+
+
+def test_a_site_of_one_server_is_not_alone():
+    status = Host(EtcdSite(), 0).status()
+    assert (status["peers"]["known"], status["alone"]) == (0, False)

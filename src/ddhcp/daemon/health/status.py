@@ -220,6 +220,7 @@ class Health:
             },
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
+            "alone": not (peers or mesh.members or registry),
             "mesh": mesh.as_json(),
             "mesh_node": redundancy.is_mesh_node,
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),

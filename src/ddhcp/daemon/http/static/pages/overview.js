@@ -116,8 +116,7 @@ export function Overview() {
   const isMesh = isInMesh(current.data) && current.data.mesh !== null; // null until a second node is known
   const Top = isMesh ? Glance : (current.data && Partners) ?? Summary;
   const service = html`<p id="service" role="status">${plain(devices.text)}</p>`;
-  const isAlone = !isMesh && current.data?.peers.known === 0 && !current.data.registry;
-  const showsStop = stop?.safe || !isAlone; // that a single server is not safe to stop is no news
+  const showsStop = stop?.safe || !current.data?.alone; // that a single server is not safe to stop is no news
   const redundancy = failover.headline && html`<${Redundancy} failover=${failover} stop=${showsStop && stop} />`;
   // The redundancy of a mesh node would repeat each fault of the mesh, unless the node has a failover partner.
   const foldsRedundancy = isMesh && partnersOf(current.data).length === 0;
