@@ -14,7 +14,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ..console.errors import StartError
 from ..daemon.shared_config import document, edits
-from ..daemon.shared_config.entries import DENY, RESERVATION, option_key
+from ..daemon.shared_config.entries import DENY, RESERVATION, SUBNET, option_key
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER
 from ..settings import dhcp, schema
 from ..settings.addresses import THIS_SERVER_WORD, AddressRange
@@ -36,12 +36,12 @@ def is_blank(policy: Mapping[str, str]) -> bool:
 def names_addresses(policy: Mapping[str, str]) -> bool:
     """Return whether the entries of a shared configuration say which addresses to lease."""
     scalars = (schema.NETWORK_SETTING.key, dhcp.RANGES.key)
-    return any(key in scalars or key.startswith(f"{dhcp.SUBNET.name} ") for key in policy)
+    return any(key in scalars or key.startswith(SUBNET) for key in policy)
 
 
 def ipv4_subnets(policy: Mapping[str, str]) -> list[IPv4Network]:
     """Return the networks of the IPv4 subnets among the entries of a shared configuration."""
-    return [IPv4Network(key.split()[1]) for key in policy if key.startswith(f"{dhcp.SUBNET.name} ") and ":" not in key]
+    return [IPv4Network(key.split()[1]) for key in policy if key.startswith(SUBNET) and ":" not in key]
 
 
 def default_range(network: IPv4Network, leased: Sequence[int] = ()) -> AddressRange:

@@ -14,10 +14,9 @@ from typing import TYPE_CHECKING
 
 from ..control_protocol import commands
 from ..daemon.shared_config import document, edits
-from ..daemon.shared_config.entries import option_key
+from ..daemon.shared_config.entries import SUBNET, option_key
 from ..daemon.shared_config.records import IPV6
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER
-from ..settings import dhcp
 from ..settings.addresses import THIS_SERVER_WORD, read_ipv4
 from ..settings.options import code_of
 from . import first_policy, local_file
@@ -37,7 +36,7 @@ _WORDS = {ROUTERS: "router", DNS_SERVERS: "DNS server"}
 def _configured(policy: Mapping[str, str], network: IPv4Network, role: str) -> list[object] | None:
     """Return the policy's value for the clients in a network, as a list; None without one."""
     code = _CODES[role]
-    subnet = json.loads(policy.get(f"{dhcp.SUBNET.name} {network}", "{}"))
+    subnet = json.loads(policy.get(f"{SUBNET}{network}", "{}"))
     inherited = subnet.get(role) or _global(policy, role)
     value = next((each for name, each in subnet.get("options", {}).items() if code_of(name) == code), inherited)
     return _as_list(value)

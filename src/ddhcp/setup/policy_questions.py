@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from ..daemon.links.stacking import is_on_batman
+from ..daemon.shared_config.entries import SUBNET
 from ..settings import names, schema
 from ..settings.addresses import RANGE, AddressRange
 from ..store.location import is_only_imported, leased_span
@@ -56,7 +57,7 @@ def choose_policy(
         for each in served:
             if by_network[each.network].routers and not each.routers:
                 subnet = {"network": str(each.network), "options": {"routers": []}}
-                declined[f"subnet {each.network}"] = json.dumps(subnet)
+                declined[f"{SUBNET}{each.network}"] = json.dumps(subnet)
         lease_time = lease_time or (first_policy.MESH_LEASE_TIME if options.mesh else first_policy.DEFAULT_LEASE_TIME)
     if not domain and names.DOMAIN.key not in earlier.policy:
         question = "Domain in which to answer DNS for the clients, such as home.arpa"
@@ -77,7 +78,7 @@ def choose_policy(
         flags = {gateways.ROUTERS: options.router, gateways.DNS_SERVERS: options.dns}
         kept = [role for role, given in flags.items() if given]
         policy = gateways.with_this_server(policy, [*_further_links(earlier), *links], kept, dialogue)
-    has_ipv6_subnet = any(key.startswith("subnet ") and ":" in key for key in earlier.policy)
+    has_ipv6_subnet = any(key.startswith(SUBNET) and ":" in key for key in earlier.policy)
     if not has_ipv6_subnet:
         policy = with_ipv6(policy, links[0].interface, dialogue, is_wanted=options.ipv6)
     return policy, bool(domain)

@@ -24,7 +24,7 @@ from ..console.phrases import counted, listed
 from ..core.state.lease import LEASED
 from ..ctl.formatting import safe
 from ..daemon.shared_config import document
-from ..daemon.shared_config.entries import DENY, RESERVATION
+from ..daemon.shared_config.entries import DENY, RESERVATION, SUBNET
 from ..daemon.shared_config.records import EMPTY
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, dhcp, parse, schema
@@ -45,7 +45,6 @@ _POLICY_FLAGS = ("range", "router", "dns", "lease_time", "ipv6", "domain", "addr
 # The suffix under which a backup's local settings wait until all else is in place. While that file exists, a store is
 # left over from an interrupted restore, and may be replaced.
 _PENDING = "restoring"
-_SUBNET = f"{dhcp.SUBNET.name} "
 
 
 def find_backup(options: argparse.Namespace) -> Path | None:
@@ -80,7 +79,7 @@ def _require_no_policy_flags(options: argparse.Namespace) -> None:
 
 def _contents(policy: Mapping[str, str]) -> str:
     """Summarise a policy, as in "1 subnet, 2 reservations, 0 denied devices"."""
-    kinds = {"subnet": _SUBNET, "reservation": RESERVATION, "denied device": DENY}
+    kinds = {"subnet": SUBNET, "reservation": RESERVATION, "denied device": DENY}
     return ", ".join(counted(sum(key.startswith(prefix) for key in policy), noun) for noun, prefix in kinds.items())
 
 

@@ -25,11 +25,10 @@ from ...settings import dhcp, failover
 from ...settings.families import is_inside
 from ...settings.value_types import excerpt
 from ...swarm import MAX_NAME_BYTES
-from ..shared_config.entries import RESERVATION, is_equivalent, reserved_address, try_parse
+from ..shared_config.entries import RESERVATION, SUBNET, is_equivalent, reserved_address, try_parse
 from ..shared_config.records import IPV6, Changes, Values
 from .arguments import RequestError
 
-_SUBNET: Final = f"{dhcp.SUBNET.name} "
 _CLASS: Final = f"{dhcp.CLASS.name} "
 
 
@@ -46,7 +45,7 @@ def as_reserved(address: IPv6Address, followed: Sequence[Prefix]) -> IPv6Address
 
 def with_suffixes(node: Node, changes: Changes) -> Changes:
     """Apply :func:`as_reserved` to reservations, except in a prefix that the same edit makes a subnet of its own."""
-    followed = [each for each in node.config.policy.followed_prefixes() if not changes.get(f"{_SUBNET}{each}")]
+    followed = [each for each in node.config.policy.followed_prefixes() if not changes.get(f"{SUBNET}{each}")]
     adjusted = dict(changes)
     if not followed:
         return adjusted
@@ -92,7 +91,7 @@ def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
 
 def _subnets_with_ranges(current: Values) -> Iterator[tuple[str, IPv4Network | IPv6Network]]:
     for key, value in current.items():
-        fields = try_parse(key, value) if key.startswith(_SUBNET) else None
+        fields = try_parse(key, value) if key.startswith(SUBNET) else None
         if fields and fields.get(dhcp.SUBNET_RANGES.name):
             yield key, fields[dhcp.SUBNET_NETWORK.name]
 
@@ -114,7 +113,7 @@ def require_known_to(peers: Sequence[PeerView], current: Values, changes: Change
 
 
 def _has_unused_ranges(key: str, values: Changes) -> bool:
-    fields = _fields(key, values) if key.startswith(_SUBNET) else {}
+    fields = _fields(key, values) if key.startswith(SUBNET) else {}
     return bool(fields.get(dhcp.SUBNET_RANGES.name) and fields.get(dhcp.SUBNET_RESERVATIONS_ONLY.name))
 
 

@@ -11,9 +11,10 @@ from ...control_protocol import commands
 from ...core.address_set import AddressSet
 from ...core.pool import dotted
 from ..links.own_addresses import OwnAddress
+from ..shared_config.entries import SUBNET
 from ..shared_config.overlay import Effective
 from ..shared_config.records import Record, RecordMap
-from ..shared_config.renumbering import SUBNET, named_hosts, removal_around
+from ..shared_config.renumbering import named_hosts, removal_around
 from .daemon_checks import DaemonState
 from .occurrences import Finding, finding
 from .remedies import Remedy

@@ -28,7 +28,19 @@ from ...settings.options import code_of, is_option
 from ...settings.options6 import DNS_SERVERS, code6_of, option6_key
 from ...settings.value_types import did_you_mean, excerpt
 from . import dual_stack
-from .entries import DENY, OPTION, OPTION6, RESERVATION, SCALARS, TABLES, keys_of, option_key, try_parse, unused_key
+from .entries import (
+    DENY,
+    OPTION,
+    OPTION6,
+    RESERVATION,
+    SCALARS,
+    SUBNET,
+    TABLES,
+    keys_of,
+    option_key,
+    try_parse,
+    unused_key,
+)
 from .records import IPV6, LABEL, ORDER, Changes, RecordMap, Values
 
 Reserved = IPv4Address | IPv6Address | IPv6Network
@@ -37,7 +49,7 @@ Network = IPv4Network | IPv6Network
 _CLIENT_SETTINGS = frozenset(each.name for each in (dhcp.HOST_CLASSES, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
 
 _ORDERED_TABLES = (dhcp.SUBNET, dhcp.CLASS)
-_SUBNET_PREFIXES = (f"{dhcp.SUBNET.name} ", ORDER + dhcp.SUBNET.name)
+_SUBNET_PREFIXES = (SUBNET, ORDER + dhcp.SUBNET.name)
 # The settings that say which addresses to lease where there is no subnet.
 _GLOBAL_POOL_KEYS = (schema.NETWORK_SETTING.key, dhcp.RANGES.key)
 
@@ -440,7 +452,7 @@ def _number(reserved: Reserved) -> int:
 
 def set_subnet(current: Values, network: IPv4Network | IPv6Network, given: Mapping[str, object]) -> Changes:
     """Change some :data:`SUBNET_FIELDS` of a subnet, creating it if necessary. An empty value restores the default."""
-    key = f"{dhcp.SUBNET.name} {network}"
+    key = f"{SUBNET}{network}"
     fields: dict[str, Any] = json.loads(current[key]) if key in current else {"network": str(network)}
     options = fields.pop("options", {}) | fields.pop("options6", {})  # in an IPv6 subnet, the two names mean the same
     for argument, value in given.items():

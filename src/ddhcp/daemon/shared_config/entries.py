@@ -31,6 +31,7 @@ OPTION: Final = f"{dhcp.GLOBAL_OPTIONS.key}."
 OPTION6: Final = f"{dhcp.GLOBAL_OPTIONS6.key}."
 DENY: Final = "deny "
 RESERVATION: Final = f"{dhcp.RESERVATION.name} "
+SUBNET: Final = f"{dhcp.SUBNET.name} "
 _UNSUPPORTED: Final = "this version of ddhcp does not support it as a shared setting"
 # Nodes without a swarm key cannot authenticate each other, so they share only reservations with these fields.
 _BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_CLIENT_ID.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}

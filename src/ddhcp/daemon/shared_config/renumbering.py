@@ -12,10 +12,9 @@ from ...core.policy import Policy
 from ...core.pool import MIN_PREFIX_LEN
 from ...dhcp import OPTIONS, Kind, option_name
 from ...dhcp.constants import OPT_ROUTER, OPT_SUBNET_MASK
-from ...settings import dhcp
+from .entries import SUBNET
 from .records import Record, RecordMap
 
-SUBNET = f"{dhcp.SUBNET.name} "
 _HOST_OPTIONS = frozenset(
     code for code, info in OPTIONS.items() if info.kind in (Kind.ADDRESS, Kind.ADDRESSES) and code != OPT_SUBNET_MASK
 )
