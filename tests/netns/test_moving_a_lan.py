@@ -115,13 +115,18 @@ def test_a_pairs_subnet_grows_and_then_moves(switch: Switch) -> None:
 
 def test_the_dashboard_warns_of_a_move_and_undoes_it(switch: Switch) -> None:
     printed = switch.host("attic", FIRST).json("ddhcp init")
+    *residents, newcomer = clients(3)
+    assert switch.lease(residents)
     with chromium() as browser, visit(browser, printed["dashboard"]) as page:
+        expect(page.locator("#lease-total")).to_have_text("2 leases")
+        expect(page.locator("#stop")).to_have_count(0)  # the server is alone
         go(page, "subnets/192.168.1.0%2F24")
         warnings = review(page, "Edit subnet", {"network": "10.10.0.0/22", "ranges": "10.10.1.1-10.10.3.250"})
         expect(warnings).to_contain_text(f"routers {ROUTER}, dns-servers {NAME_SERVER}")
+        expect(warnings.get_by_text("Below: 5 warnings, 2 affected leases.")).to_be_in_viewport(ratio=1)
         confirm(page)
         go(page, "")
         expect(page.locator("#problems strong")).to_have_text(["failing: A change stopped the service"])
         change(page, "Undo the last change")
         expect(page.locator("main")).not_to_contain_text("Nobody is served")
-    assert switch.lease(clients(1))
+    assert switch.lease([newcomer])

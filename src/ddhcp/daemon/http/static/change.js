@@ -72,11 +72,19 @@ function Affected({ id, total, affected = [], outcome }) {
     </div>`;
 }
 
+// Several warnings can fill the review's box, and a phone shows no scrollbar. So the first line says what follows.
+function contentsOf(answer) {
+  const warnings = warningsOf(answer).length;
+  if (warnings < 2) return null;
+  const leases = (answer.clients_affected ?? 0) + (answer.clients_at_risk ?? 0);
+  return `Below: ${warnings} warnings${leases > 0 ? `, ${plural(leases, "affected lease")}` : ""}.`;
+}
+
 function Review({ answer }) {
   const hit = answer.clients_affected;
   return html`
     ${answer.isOvertaken && html`<p class="warning">${OVERTAKEN}</p>`}
-    <p><strong>${totals(answer)}.</strong> ${hit === 0 && !answer.clients_at_risk && !answer.warnings?.length && "No client loses its address."}</p>
+    <p><strong>${totals(answer)}.</strong> ${hit === 0 && !answer.clients_at_risk && !answer.warnings?.length && "No client loses its address."} ${contentsOf(answer)}</p>
     ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} /></p>`)}
     ${hit > 0 && html`<${Affected} id="affected" total=${hit} affected=${answer.affected} outcome="will not be renewed" />`}
     ${answer.clients_at_risk > 0 && html`<${Affected} id="at-risk" total=${answer.clients_at_risk} affected=${answer.at_risk} outcome="may be lost" />`}
