@@ -182,3 +182,13 @@ def test_a_mesh_node_does_not_call_the_pool_its_own(nodes):
     assert said in rendered(views_status.status(status))
     with_partner = rendered(views_status.status(status | {"mesh_node": False}))
     assert (said in with_partner) == (nodes > 1)
+
+
+@pytest.mark.parametrize("is_mesh_node", [False, True])
+@pytest.mark.parametrize("can_commit", [False, True])
+def test_a_starting_server_counts_the_prefixes_of_no_pool(is_mesh_node, can_commit):
+    node = Node(replace(MESH, is_mesh_node=is_mesh_node), random.Random(0))
+    node.handle(e.StoreHealth(can_commit), 0.0)
+    no_pool = node.subnets.room.count([], 0.0)
+    assert node.subnets.supply.available(no_pool, 0.0) == 0
+    assert node.subnets.supply.delays([no_pool], 0.0) == []

@@ -135,6 +135,7 @@ class SupplyInspection(Component):
 
     def delays(self, rooms: list[Room], now: float) -> list[tuple[Room, float]]:
         """Return those of ``rooms`` in which a new client must wait, and for how many seconds."""
+        rooms = [room for room in rooms if room.size]  # a total may be of no pool, as without prefix delegation
         if self._context.can_commit:  # otherwise this node makes no offer at all
             # An unused subnet behind a relay agent gets its first block on demand, and a mesh node borrows addresses.
             if self._is_undisturbed(now):
