@@ -7,7 +7,15 @@ import pytest
 from ddhcp import swarm as s
 from ddhcp.primitives.identifiers import LOW_HALF
 from ddhcp.swarm.identity import ENVELOPE_OVERHEAD
-from ddhcp.swarm.sync import MAX_IDENTITY, MAX_MEMBERS, AddressRecord, BlockSection, Sync
+from ddhcp.swarm.sync import (
+    MAX_IDENTITY,
+    MAX_MEMBERS,
+    AddressRecord,
+    BlockSection,
+    Sync,
+    read_block_section,
+    write_block_section,
+)
 from ddhcp.swarm.wide import per_message
 
 CODEC = s.SwarmCodec(bytes(8), 0x0A000000, 24, 32)
@@ -17,6 +25,7 @@ SLOT, IPV4, NODE = 1 << 61 | 0xE1234560, 0x0A000020, b"n" * 16
 def section(first):
     found = BlockSection(first, 7, NODE, [(NODE, 1, 1, 2)], 1)
     found.claim_s, found.asks, found.answers, found.digest = 3, 4, 5, 6
+    found.suspects = ((b"s" * 16, 8), (b"t" * 16, 9))
     record = AddressRecord(first + 3, 9, NODE)
     record.state, record.flags, record.remaining_s, record.term_s, record.age_s, record.granted_ago_ms = range(1, 7)
     record.stamp = 7
@@ -70,12 +79,24 @@ def test_missing_surplus_and_excessive_high_halves_are_refused():
             CODEC.decode(data)
 
 
-def test_the_largest_record_of_the_largest_replica_set_fits_into_a_datagram():
+def test_suspects_follow_all_that_older_versions_read_and_have_a_limit():
+    full, plain = section(IPV4), section(IPV4)
+    plain.suspects = ()
+    assert write_block_section(full).startswith(write_block_section(plain))
+    assert len(write_block_section(full)) - len(write_block_section(plain)) == full.head_size() - plain.head_size()
+    assert read_block_section(write_block_section(full)[:-1]).suspects == full.suspects[:1]
+    full.suspects *= MAX_MEMBERS
+    assert len(read_block_section(write_block_section(full)).suspects) == MAX_MEMBERS - 1
+
+
+@pytest.mark.parametrize("suspects", [0, 2])
+def test_the_largest_record_of_the_largest_replica_set_fits_into_a_datagram(suspects):
     longest = {"allocator": 16, "chaddr": 16, "identity": MAX_IDENTITY, "hostname": 255, "relay_info": 255}
     largest = section(SLOT)
     texts = {x.name for x in fields(AddressRecord) if isinstance(getattr(largest.records[0], x.name), bytes)}
     assert set(longest) == texts
-    largest.members *= MAX_MEMBERS
+    largest.members *= MAX_MEMBERS - suspects
+    largest.suspects = largest.suspects[:suspects]
     for name, size in longest.items():
         setattr(largest.records[0], name, b"x" * size)
     data = CODEC.write(Sync(bytes(8), bytes(8), 1, 1, 0, 0, 0, [largest]))

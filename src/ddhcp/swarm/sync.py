@@ -52,9 +52,11 @@ HAS_OWN_GRANTS: Final = 128  # the sender still has every lease that it granted 
 SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")
 _SECTION: Final = struct.Struct("!II16sBHHHIBB")
 _MEMBER: Final = struct.Struct("!16sIBI")
+_SUSPECT: Final = struct.Struct("!16sI")
 _RECORD: Final = struct.Struct("!II16sBBIIIIh16sHBB")
 _SECTION_SIZE: Final[int] = _SECTION.size
 _MEMBER_SIZE: Final[int] = _MEMBER.size
+_SUSPECT_SIZE: Final[int] = _SUSPECT.size
 _RECORD_SIZE: Final[int] = _RECORD.size
 _STAMP_SIZE: Final = 4
 _FIELD_HEAD_SIZE: Final = 3
@@ -63,6 +65,8 @@ _NO_CHADDR: Final = bytes(16)
 
 # Node, join rank (its order of joining the set), state, and seconds since its data loss or NOT_LOST.
 Member = tuple[NodeIdentity, int, int, int]
+# A silent node outside the set that may be leasing the block, and the seconds since it came under suspicion.
+Suspect = tuple[NodeIdentity, int]
 
 
 @dataclass(slots=True, init=False)
@@ -120,6 +124,8 @@ class BlockSection:
 
     ``asks``: the ID of a request for lease synchronisation, with a ``digest`` of the sender's records. ``answers``: the
     ID of the request that this section completes. An ID of 0 means none.
+
+    ``suspects``: together with the members at most ``MAX_MEMBERS``. They need a stamp in every record.
     """
 
     first: Address
@@ -132,6 +138,7 @@ class BlockSection:
     answers: int
     digest: int
     records: list[AddressRecord]
+    suspects: tuple[Suspect, ...]
 
     def __init__(
         self, first: Address, epoch: int, founder: NodeIdentity, members: list[Member], flags: int = 0
@@ -143,11 +150,13 @@ class BlockSection:
         self.flags = flags
         self.claim_s = self.asks = self.answers = self.digest = 0
         self.records = []
+        self.suspects = ()
 
     def head_size(self) -> int:
         """Return the encoded size in bytes of an address block's replication section, without its lease records."""
         high_half_size = 4 if self.first > LOW_HALF else 0  # for a block of DHCPv6; see ``wide.py``
-        return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members) + high_half_size
+        nodes_size = _MEMBER_SIZE * len(self.members) + _SUSPECT_SIZE * len(self.suspects)
+        return _FIELD_HEAD_SIZE + _SECTION_SIZE + nodes_size + high_half_size
 
 
 @dataclass(slots=True, init=False)
@@ -217,6 +226,8 @@ def write_block_section(section: BlockSection) -> bytes:
     for record in section.records:  # after all records, where older versions do not look
         if record.stamp != NO_STAMP:
             parts.append(record.stamp.to_bytes(_STAMP_SIZE, "big"))
+    for suspect in section.suspects:
+        parts.append(_SUSPECT.pack(*suspect))
     return b"".join(parts)
 
 
@@ -240,6 +251,10 @@ def read_block_section(value: bytes) -> BlockSection:
         for record in section.records:
             record.stamp = int.from_bytes(value[position : position + _STAMP_SIZE], "big")
             position += _STAMP_SIZE
+        for _ in range(min(MAX_MEMBERS - member_count, (len(value) - position) // _SUSPECT_SIZE)):
+            node, age_s = _SUSPECT.unpack_from(value, position)
+            section.suspects = (*section.suspects, (node, age_s))
+            position += _SUSPECT_SIZE
     return section
 
 

@@ -83,6 +83,7 @@ def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
     copy.asks = section.asks
     copy.answers = section.answers
     copy.digest = section.digest
+    copy.suspects = section.suspects
     for original in section.records:
         address = Address(first & HIGH_HALF | original.address & LOW_HALF)
         record = AddressRecord(address, original.generation, original.allocator)

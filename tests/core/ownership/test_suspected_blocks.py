@@ -11,8 +11,9 @@ from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Policy, Probe
 from ddhcp.core.records import StoredBlock, StoredClaim
 from ddhcp.core.state.absent_clients import MAX_IN_MESH
-from ddhcp.core.state.silences import MAINLAND, MAINLAND_FOR_S, SUSPECT_FOR_S
+from ddhcp.core.state.silences import MAINLAND, MAINLAND_FOR_S, MAX_SUSPECTS, SUSPECT_FOR_S
 from ddhcp.sim.disk import Disk
+from ddhcp.swarm.sync import Sync
 from support.virtual_mesh import MESH, Device, VirtualMesh
 
 CONFIG = replace(MESH, is_mesh_node=True)
@@ -156,6 +157,85 @@ def test_a_clock_that_is_behind_makes_no_peer_of_an_unknown_suspect():
     mesh.restart(0)
     assert is_suspected(mesh, address + 1)
     assert MAINLAND not in [peer.address for peer in mesh.nodes[0].inspect.peers(mesh.now)]
+
+
+# --- replicas ---------------------------------------------------------------------------------------
+
+
+def hamlet_with_roamer():
+    """Two nodes store a block that a server out of their reach leases too."""
+    mesh = VirtualMesh(2, CONFIG)
+    return mesh, bring(mesh, unclaimed_address(mesh))
+
+
+@pytest.mark.parametrize("reboots", [(0,), (1, 0), (0, 1, 0)], ids=str)
+def test_a_suspect_outlasts_the_diskless_reboots_of_one_member_after_the_other(reboots):
+    mesh, roamer = hamlet_with_roamer()
+    for node in reboots:
+        mesh.reboot(node, 30, has_disk=False)
+        mesh.live(700)
+    assert blocks_of(mesh.arrive(*[0, 1] * 8, gap_s=8)).isdisjoint(blocks_of([roamer]))
+
+
+def test_a_takeover_does_not_replace_the_unknown_suspect_by_the_former_owner():
+    mesh, roamer = hamlet_with_roamer()
+    roamer.node = 1
+    mesh.reboot(0, 1500, is_clean=False, has_disk=False)
+    assert suspects_on_disk(mesh, 1)[POOL.index_of(roamer.address)] == MAINLAND
+    mesh.live(700)
+    assert blocks_of(mesh.arrive(*[0, 1] * 8, gap_s=8)).isdisjoint(blocks_of([roamer]))
+
+
+def test_a_copy_of_a_suspicion_ends_with_the_original():
+    mesh, roamer = hamlet_with_roamer()
+    leave(mesh, [roamer])
+    mesh.run_for(MAINLAND_FOR_S - HOUR_S)
+    mesh.reboot(0, 5, has_disk=False)
+    mesh.run_for(HOUR_S / 2)
+    assert [is_suspected(mesh, roamer.address + 1, node) for node in (0, 1)] == [True, True]
+    mesh.run_for(HOUR_S)
+    assert [is_suspected(mesh, roamer.address + 1, node) for node in (0, 1)] == [False, False]
+
+
+def test_only_the_answers_of_a_synchronisation_carry_suspects():
+    mesh, _ = hamlet_with_roamer()
+    mesh.live(400)
+    sections = [each for packet in mesh.packets if isinstance(packet.message, Sync) for each in packet.message.sections]
+    assert {(bool(each.answers), len(each.suspects)) for each in sections} - {(True, 0)} == {(False, 0), (True, 1)}
+
+
+def test_a_block_keeps_its_earliest_suspects_each_with_its_latest_cause():
+    silences = VirtualMesh(1, CONFIG).nodes[0]._components.ownership._silences
+    suspects = [(bytes([number]) * 16, float(number)) for number in range(1, 10 * MAX_SUSPECTS)]
+    for node, at in reversed(suspects):
+        for cause_at in (at - 0.5, at, at - 0.2):
+            silences.note_user(100, node, cause_at)
+    assert silences.suspects(100) == suspects[:MAX_SUSPECTS]
+
+
+def after_takeover(prefix_len):
+    """A device came and went at a node that was cut off, while the replica took over. Returns its address too."""
+    mesh = VirtualMesh(2, replace(CONFIG, pool=Pool(POOL.prefix, prefix_len, 4)))
+    (resident,) = mesh.arrive(0, gap_s=10)
+    mesh.split(0)
+    (passer_by,) = mesh.arrive(0, gap_s=10)
+    assert blocks_of([passer_by]) == blocks_of([resident])
+    leave(mesh, [passer_by])
+    resident.node = 1
+    mesh.live(1500)
+    mesh.split()
+    mesh.live(700)
+    return mesh, passer_by.address
+
+
+def test_an_address_whose_client_a_takeover_has_erased_goes_after_the_unused_ones():
+    mesh, address = after_takeover(20)
+    assert address not in [guest.address for guest in mesh.arrive(*[0, 1] * 8, gap_s=8)]
+
+
+def test_a_tight_pool_claims_no_block_to_spare_such_an_address():
+    mesh, address = after_takeover(28)
+    assert all(node._leases.is_next_in_order(address) for node in mesh.nodes)
 
 
 # --- absent devices ---------------------------------------------------------------------------------

@@ -4,7 +4,7 @@ A stored row has *slack*: it expires later than its claim, so most refreshes nee
 13:00, and its row until 15:00. Refreshes cause no write of their own until the claim passes 15:00. A row that has used
 up half of its slack is written with the next batch, which makes the commit rate independent of the number of nodes.
 
-If no peer claims a block, its row names the block's *suspect* (``state/silences.py``), if it has one. Such a row has
+If no peer claims a block, its row names the block's earliest *suspect* (``state/silences.py``), if any. Such a row has
 expired, and so closes nothing. Releases before 0.13 delete it at their start.
 """
 
@@ -54,8 +54,8 @@ class PersistedClaims(Component):
         return [row for index in unclaimed if (row := self._suspect_row(index)) is not None]
 
     def _suspect_row(self, index: BlockIndex) -> StoredClaim | None:
-        suspect = self._silences.suspect(index)
-        return None if suspect is None else StoredClaim(index, ZERO_ID, *suspect)
+        suspects = self._silences.suspects(index)
+        return StoredClaim(index, ZERO_ID, *suspects[0]) if suspects else None
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next persist the peers' block claims, infinity if never."""

@@ -302,11 +302,13 @@ class OwnBlocks(Component):
         self._table.apply(block.index, BlockEvent.WE_RELEASE)
         self._disown(block)
         replicas = self._replica_sets.get(block.index)
-        silent = None if replicas is None else self._silences.note_release(replicas, now)
-        if silent is not None and not silent.partner_address:
+        silent = [] if replicas is None else self._silences.note_release(replicas, now)
+        notices = [
+            HeardClaim(block.index, NOTICE_S, peer.node_id, peer.address) for peer in silent if not peer.partner_address
+        ]
+        if notices:
             # Any node may claim the block next, but only its members know that a silent one may have taken it over.
-            notice = HeardClaim(block.index, NOTICE_S, silent.node_id, silent.address)
-            self._context.multicast_extension(Hearsay((notice,)), for_ddhcp=True)
+            self._context.multicast_extension(Hearsay(tuple(notices)), for_ddhcp=True)
         self._replica_sets.drop(block.index)
         # Otherwise a restart would load the stored claim of a former owner.
         self._persisted_claims.forget(block.index, now, is_free=True)

@@ -61,6 +61,8 @@ class Encoder(Component):
                 )
             elif replicas is not None:
                 section = self._head(replicas, now)
+                if update.answers and not channel.peer.partner_address:
+                    section.suspects = self._suspects(replicas, now)
             else:  # this node no longer stores the block
                 del channel.updates[index]
                 continue
@@ -123,6 +125,11 @@ class Encoder(Component):
         if block is not None:
             section.claim_s = min(MAX_TIMEOUT_S, _whole(block.expires_at - now))
         return section
+
+    def _suspects(self, replicas: ReplicaSet, now: float) -> tuple[wire.Suspect, ...]:
+        """Return the suspects that the list of members does not show. With its age, a copy ends like the original."""
+        suspects = [(node, _whole(now - at)) for node, at in self._silences.outsiders(replicas)]
+        return tuple(suspects[: wire.MAX_MEMBERS - len(replicas.members)])
 
     def _fill(
         self, section: BlockSection, update: Update, to: NodeIdentity, room: int, now: float, *, is_first: bool

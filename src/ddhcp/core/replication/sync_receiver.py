@@ -264,6 +264,8 @@ class SyncReceiver(Component):
         """Apply a live member's section: merge its lease records and its claim, and handle requests and answers."""
         index = replicas.index
         pool = self._context.pool
+        for node, age_s in section.suspects:
+            self._silences.note_user(index, node, now - age_s)
         for record in section.records:
             if pool.index_of(record.address) != index:
                 self._context.count("swarm.drop.outside-pool")

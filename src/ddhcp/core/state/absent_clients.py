@@ -15,7 +15,7 @@ from ..instants import LONG_AGO
 from .address_plan import AddressPlan
 from .blocks import BlockTable
 from .context import Context
-from .lease import is_taken
+from .lease import TAKE_OVER, is_taken
 from .leases import LeaseTable
 from .pool_sharing import PoolSharing
 
@@ -42,6 +42,14 @@ class AbsentClients:
         ended = self._leases.last_client(address) or self._leases.at(address)
         if ended is None or is_taken(ended.state):
             return False
+        return self._has_room(address, now)
+
+    def may_have_had_client(self, address: Address, now: float) -> bool:
+        """Return whether a takeover in a mesh may have erased a last client, which can still renew beyond a split."""
+        is_taken_over = self._leases.generation(address) >= TAKE_OVER
+        return is_taken_over and self._sharing.is_mesh_node and self._has_room(address, now)
+
+    def _has_room(self, address: Address, now: float) -> bool:
         self.update_limits(now)
         return self._leases.max_vacated_at(address) > 0
 

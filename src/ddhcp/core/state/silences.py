@@ -4,8 +4,9 @@ After a timeout, this node may take over a silent node's addresses and blocks. B
 cut off, and still serves its clients. So whatever this node has gained through another's silence is *deferred*. Its
 rank in the order of allocation (``ranks.py``) is the instant at which the silence began.
 
-A block's *suspect* is the silent node that may be leasing it. ``MAINLAND`` stands for a suspect whose name is unknown.
-Suspects outlast a restart (``membership/persisted_claims.py``), and :meth:`Silences.end_suspicions` says when they end.
+A block's *suspects* are the silent nodes that may be leasing it. ``MAINLAND`` stands for those whose name is unknown.
+Suspects are stored (``membership/persisted_claims.py``), and copied to the block's replicas in each lease
+synchronisation. :meth:`Silences.end_suspicions` says when they end.
 """
 
 from __future__ import annotations
@@ -25,16 +26,18 @@ from .limits import remember
 from .other_sizes import OtherSizes
 from .peers import Peers
 from .pool_sharing import PoolSharing
-from .ranks import CLAIMED_NOW, TRUSTED
+from .ranks import CLAIMED_NOW, TRUSTED, VACATED
 from .replica_sets import ReplicaSet
 
 MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, which may be unheard although a peer is
-_NO_OWNER: Final = SELF  # for a block without a silent former owner; this node is always ``TRUSTED``
+MAX_SUSPECTS: Final = 4  # per block; the earliest stay, since they are the least likely to be heard soon
 NOTICE_S: Final = 1  # a relayed claim of this length closes no block, and only names a silent node that may use it
 TOLD_FOR_S: Final = 86400.0  # for this long after a node fell silent, starting nodes are told which blocks it had
 MAINLAND_FOR_S: Final = 6 * 3600.0  # in a mesh that misses nobody; the address then came from a server that is gone
 SUSPECT_FOR_S: Final = 7 * 86400.0  # as long as the status misses a node, and the operator can retire it
 REVIEW_EVERY_S: Final = 600.0  # between two searches for suspicions that have ended
+
+Suspicion = tuple[NodeIdentity, float]  # a node, and since when it is suspected
 
 
 def _lost_members(replicas: ReplicaSet) -> list[NodeIdentity]:
@@ -63,8 +66,7 @@ class Silences:
         self._other_sizes = other_sizes
         self._sharing = sharing
         self._absent = absent
-        # By block: its former owner, and when that node lost its claim.
-        self._lost_claims: OrderedDict[BlockIndex, tuple[NodeIdentity, float]] = OrderedDict()
+        self._suspicions: OrderedDict[BlockIndex, list[Suspicion]] = OrderedDict()
         self._reviewed_at = LONG_AGO
 
     def of_node(self, node: NodeIdentity, now: float) -> float:
@@ -104,9 +106,16 @@ class Silences:
             self.note_user(block.index, block.owner_address, now)
 
     def note_user(self, index: BlockIndex, node: NodeIdentity, at: float) -> None:
-        """Remember that a node may use a block unless it is heard after ``at``. An earlier one that is silent stays."""
-        if self._unheard_owner(index) in (_NO_OWNER, MAINLAND):
-            remember(self._lost_claims, index, (node, at), MAX_FREED)
+        """Remember that a node may use a block unless it is heard after ``at``."""
+        suspects = dict(self.suspects(index))
+        suspects[node] = max(at, suspects.get(node, at))
+        in_order = sorted(suspects.items(), key=lambda suspicion: suspicion[1])
+        remember(self._suspicions, index, in_order[:MAX_SUSPECTS], MAX_FREED)
+
+    def _note_unknown_user(self, index: BlockIndex, now: float) -> None:
+        """Suspect ``MAINLAND``, unless a named suspect explains where a client has its address from."""
+        if all(node == MAINLAND for node, _ in self.suspects(index)):
+            self.note_user(index, MAINLAND, now)
 
     def note_wanted(self, index: BlockIndex, now: float) -> None:
         """When a client asks for an address of a free block at a mesh node that has heard nobody, defer that block.
@@ -115,36 +124,42 @@ class Silences:
         """
         is_alone_in_mesh = not self._peers and self._sharing.is_mesh_node and not self._context.config.has_registry
         if is_alone_in_mesh or self._sharing.may_be_cut_off:
-            self.note_user(index, MAINLAND, now)
+            self._note_unknown_user(index, now)
 
     def note_renewed(self, index: BlockIndex, now: float) -> None:
         """When a client of a mesh uses an address of a free block, defer that block: an unheard node has leased it."""
         if self._sharing.is_mesh_node:
-            self.note_user(index, MAINLAND, now)
+            self._note_unknown_user(index, now)
 
-    def note_release(self, replicas: ReplicaSet, now: float) -> Peer | None:
+    def note_release(self, replicas: ReplicaSet, now: float) -> list[Peer]:
         """Before this node gives up a block, remember a silent member, which may have taken the block over.
 
-        Returns the silent node that may use the block, if there is one.
+        Returns the silent peers that may use the block.
         """
         silent = [node for node in _lost_members(replicas) if self._of_suspect(node, replicas, now) != TRUSTED]
         if silent:
             self.note_user(replicas.index, max(silent, key=self._heard_at), now)
-        return self._peers.get(self._unheard_owner(replicas.index))
+        return self._suspected_peers(replicas.index)
 
-    def _unheard_owner(self, index: BlockIndex) -> NodeIdentity:
-        """Return the former owner of a block that has said nothing since it lost its claim, or ``_NO_OWNER``."""
-        owner, lost_at = self._lost_claims.get(index, (_NO_OWNER, 0.0))
-        peer = self._peers.get(owner)
-        is_heard = peer is not None and peer.heard_at > lost_at
-        return _NO_OWNER if is_heard or owner == UNKNOWN_ADDRESS else owner
+    def suspects(self, index: BlockIndex) -> list[Suspicion]:
+        """Return the nodes that may be leasing a block unheard, the earliest first."""
+        return [(node, at) for node, at in self._suspicions.get(index, []) if self._is_unheard(node, at)]
 
-    def suspect(self, index: BlockIndex) -> tuple[NodeIdentity, float] | None:
-        """Return the node that may be leasing a block unheard, and since when it is suspected."""
-        owner = self._unheard_owner(index)
-        if owner in (_NO_OWNER, self._context.address) or owner in self._peers.retired:
-            return None
-        return self._lost_claims[index]
+    def _is_unheard(self, node: NodeIdentity, since: float) -> bool:
+        if node in (SELF, UNKNOWN_ADDRESS, self._context.address) or node in self._peers.retired:
+            return False
+        peer = self._peers.get(node)
+        return peer is None or peer.heard_at <= since
+
+    def _suspected_peers(self, index: BlockIndex) -> list[Peer]:
+        return [peer for node, _ in self.suspects(index) if (peer := self._peers.get(node)) is not None]
+
+    def outsiders(self, replicas: ReplicaSet) -> list[Suspicion]:
+        """Return the suspects that did not replicate to this node, and so may have leased any address of a block."""
+        suspects = self.suspects(replicas.index)
+        return [
+            (node, at) for node, at in suspects if node not in replicas.members and node not in self._peers.partners
+        ]
 
     def end_suspicions(self, now: float) -> list[BlockIndex]:
         """Forget the suspects that were heard, retired or given up, and return their blocks.
@@ -155,23 +170,29 @@ class Silences:
         if now < self._reviewed_at + REVIEW_EVERY_S:
             return []
         self._reviewed_at = now
-        suspects = {index: found for index in self._lost_claims if (found := self.suspect(index)) is not None}
-        if suspects and any(Peers.is_alive(peer, now) for peer in self._peers):
-            misses_node = any(node != MAINLAND for node, _ in suspects.values())
-            lasts_s = SUSPECT_FOR_S if misses_node else MAINLAND_FOR_S
-            suspects = {index: found for index, found in suspects.items() if now < found[1] + lasts_s}
-        ended = [index for index in self._lost_claims if index not in suspects]
-        for index in ended:
-            del self._lost_claims[index]
-        return ended
+        given_up_before = self._given_up_before(now)
+        changed = []
+        for index, before in list(self._suspicions.items()):
+            left = [(node, at) for node, at in self.suspects(index) if at > given_up_before]
+            if left != before:
+                changed.append(index)
+                self._suspicions[index] = left
+            if not left:
+                del self._suspicions[index]
+        return changed
+
+    def _given_up_before(self, now: float) -> float:
+        if not any(Peers.is_alive(peer, now) for peer in self._peers):
+            return LONG_AGO
+        misses_node = any(node != MAINLAND for index in self._suspicions for node, _ in self.suspects(index))
+        return now - (SUSPECT_FOR_S if misses_node else MAINLAND_FOR_S)
 
     def may_return_to_classic(self, index: BlockIndex, now: float) -> bool:
         """Return whether a block's silent former owner is a classic node, which may only be cut off.
 
         Such a node cannot be told of a lease. It leases a roamed client's address again once its own record expires.
         """
-        owner = self._peers.get(self._unheard_owner(index))
-        return owner is not None and not Peers.may_be_ddhcp(owner, now)
+        return not all(Peers.may_be_ddhcp(peer, now) for peer in self._suspected_peers(index))
 
     def lost_claims(self, now: float) -> list[tuple[BlockIndex, Peer]]:
         """Return the blocks of the nodes that this node has heard within a day, and that are silent now."""
@@ -182,24 +203,28 @@ class Silences:
         }
         if not silent:
             return []
-        owners = [(index, self._unheard_owner(index)) for index in self._lost_claims]
-        return [(index, silent[owner]) for index, owner in owners if owner in silent]
+        suspects = [(index, node) for index in self._suspicions for node, _ in self.suspects(index)]
+        return [(index, silent[node]) for index, node in suspects if node in silent]
 
     def of_block(self, index: BlockIndex, now: float) -> float:
         """If a silent node may be leasing addresses of a block, return when its silence began; else ``TRUSTED``."""
         if self._other_sizes.is_claimed(index):
             return CLAIMED_NOW
-        return self.of_node(self._unheard_owner(index), now)
+        return self._of_earliest(self.suspects(index), now)
+
+    def _of_earliest(self, suspects: list[Suspicion], now: float) -> float:
+        """Return the rank by the earliest silent suspect. A later one has deferred the block too, and uses it last."""
+        for node, _ in suspects:
+            since = self.of_node(node, now)
+            if since != TRUSTED:
+                return since
+        return TRUSTED
 
     def of_address(self, address: Address, replicas: ReplicaSet, now: float) -> float:
         """If silent nodes may be leasing a free address, return when the latest silence began; else ``TRUSTED``."""
         if self._other_sizes.is_claimed(replicas.index):
             return CLAIMED_NOW
         suspects = []
-        owner = self._unheard_owner(replicas.index)
-        # A former owner that did not replicate to this node may have leased any address of the block.
-        if owner not in replicas.members and owner not in self._peers.partners:
-            suspects.append(owner)
         if self._leases.generation(address) >= TAKE_OVER:  # the address was once taken from a member that was down
             former = [replicas.founder, *replicas.members, *self._peers.partners]
             suspects += [node for node in former if not replicas.has_live(node)]
@@ -207,7 +232,8 @@ class Silences:
         if ended is not None and ended.state is LeaseState.EXPIRED:
             # The client may still be renewing at its last node, or may have moved to a member that is cut off.
             suspects += [ended.place, *_lost_members(replicas)]
-        return max([self._of_suspect(node, replicas, now) for node in suspects], default=TRUSTED)
+        of_outsiders = self._of_earliest(self.outsiders(replicas), now)
+        return max([of_outsiders, *[self._of_suspect(node, replicas, now) for node in suspects]])
 
     def review(self, replicas: ReplicaSet, now: float) -> None:
         """Work out again which free addresses of a block are deferred, and update the lease table."""
@@ -215,7 +241,7 @@ class Silences:
         # Deferred addresses are always checked. The other free addresses are skipped if their rank cannot rise.
         addresses = list(self._leases.deferred_in(index))
         is_nobody_silent = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
-        if not is_nobody_silent or self._unheard_owner(index) != _NO_OWNER or self._other_sizes.is_claimed(index):
+        if not is_nobody_silent or self.suspects(index) or self._other_sizes.is_claimed(index):
             addresses += self._leases.unbound_at(index, SELF)
         else:
             addresses += self._leases.with_ended_lease(index)
@@ -225,4 +251,6 @@ class Silences:
     def review_address(self, address: Address, replicas: ReplicaSet, now: float) -> None:
         """Like :meth:`review`, for one address."""
         suspicion = self.of_address(address, replicas, now)
+        if self._absent.may_have_had_client(address, now):
+            suspicion = max(suspicion, VACATED)
         self._leases.set_rank(address, suspicion, is_vacated=self._absent.is_vacated(address, now))
