@@ -182,6 +182,12 @@ def test_an_aged_mesh_announces_more(monkeypatch) -> None:
     assert aged["bytes of UPDATECLAIM multicast"] > 1.3 * new["bytes of UPDATECLAIM multicast"]
 
 
+@pytest.mark.parametrize(("nodes", "visits"), [(20, 96), (100, 40), (300, 13)])
+def test_the_visitors_that_age_a_mesh_leave_it_room_to_keep_their_addresses(monkeypatch, nodes, visits) -> None:
+    monkeypatch.setattr("ddhcp.sim.evaluation.ordinary_day.day", lambda run, visits: {"visits": visits})
+    assert measure(("aged-day", Run("ours", nodes, pool_prefix_len=17))).figures == {"visits": visits}
+
+
 def test_the_town_counts_each_phase_apart() -> None:
     figures = measure(("town", Run("classic", 3, clients=1, pool_prefix_len=17))).figures
     assert figures["ordinary multicasts"] == pytest.approx(3 / 17, rel=0.3)

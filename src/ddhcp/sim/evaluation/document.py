@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from statistics import median
 
-from . import move, ordinary_day, projection
+from . import move, projection
 from .duplicates import NO_SPLIT, OWNED_BLOCK
 from .measurement import (
     CENTRAL,
@@ -164,9 +164,9 @@ In the column "routers", each node sets its clock forward, by an hour or by 200 
 
 Devices behave as in the lived-in mesh, and the pool is a /{recipe_pool}. Each node reboots once a day, and is cut off
 for a minute four times a day. At least half an hour is counted, with its share of these events. Each figure is from one
-run. In an *aged* mesh, {visits} more devices have visited each node, which keeps their addresses
-and announces their blocks. A mesh in daily use is aged. ddhcpd keeps nothing for absent devices, so its figures do
-not change.
+run. In an *aged* mesh, each node keeps as many addresses of absent devices as the pool allows,
+and announces their blocks. A mesh in daily use is aged; a new one still claims blocks for its visitors.
+ddhcpd keeps nothing for absent devices, so its figures do not change.
 
 The bytes on the air leave out batman-adv's headers, its repetition of multicasts, and the low rate at which radios
 send those. They also leave out management messages, the devices' own packets, and neighbour discovery: among 110 real
@@ -238,7 +238,6 @@ def page(results: Results, campaigns: Sequence[str]) -> str:
         recipe=_lived_in_table(_recipe_columns(results)),
         tight=tight_pool(results),
         lived_in=_lived_in_table(_tight_columns(results)),
-        visits=ordinary_day.VISITS,
         day=_day_table(results),
         step_s=move.STEP_S,
         move=_move_table(results),

@@ -23,7 +23,7 @@ RECIPE_PREFIX_LEN = 17  # the pool of the mesh guide's recipe
 RECIPE_LEASE_S = read_seconds(MESH_LEASE_TIME) or 0
 GLUON_LEASE_S = 300
 MEDIUM_NODES = 40
-MAX_AGED_NODES = 100  # a larger mesh is only played new and with disks, to save CPU time
+MAX_DISKLESS_NODES = 100  # the day of a larger mesh is only played with disks, to save CPU time
 TOWN = "town"
 
 Cell = tuple[str, Run]  # a scenario's name, and one of its runs
@@ -142,11 +142,11 @@ class Grid:
 
     def _days(self, seed: int) -> Iterator[Cell]:
         for nodes in self.day_sizes:
-            is_large = nodes > MAX_AGED_NODES
+            is_large = nodes > MAX_DISKLESS_NODES
             for contender in (RECIPE, CLASSIC) if is_large else COMPARED:
                 run = self._run(contender, seed, nodes, RECIPE_PREFIX_LEN)
                 yield "day", run
-                if contender != CLASSIC and not is_large:  # ddhcpd keeps nothing for absent devices
+                if contender != CLASSIC:  # ddhcpd keeps nothing for absent devices
                     yield "aged-day", run
 
     def _single_events(self, seed: int) -> Iterator[Cell]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 
-from ...core.state.absent_clients import MAX_IN_MESH
+from ...core.state.absent_clients import CLAIMED_ONE_IN, MAX_IN_MESH
 from .lived_in import FULL, REBOOT_S, LivedIn, service_figures
 from .mesh import ARRIVAL_S, SETTLE_S, Mesh, Run
 from .traffic import Traffic
@@ -19,7 +19,6 @@ DROP_S = 60.0
 BOOT_SPREAD_S = 600.0  # so that the nodes' periodic messages do not come in waves
 SHORTEST_PART_S = 1800.0
 RECOVERY_S = 120.0  # from the end of a reboot until the traffic that it causes has ebbed
-VISITS = MAX_IN_MESH  # at each node of an aged mesh: as many absent devices as a node keeps addresses for
 VISIT_S = 5.0
 TOWN_PART_S = 600.0
 
@@ -76,6 +75,16 @@ def day(run: Run, visits: int = 0) -> dict[str, float]:
     reboots = math.ceil(max(SHORTEST_PART_S, run.lease_s) / between_reboots_s)
     traffic = life.play_part(reboots * between_reboots_s)
     return service_figures(mesh) | traffic
+
+
+def aged_day(run: Run) -> dict[str, float]:
+    """Like :func:`day`, after as many visits as a node of that mesh keeps addresses for.
+
+    The kept addresses shrink the room that the nodes divide, so they settle at half of it. More visitors at once would
+    leave no room, and the nodes would keep none.
+    """
+    room = run.setup().pool.address_count // CLAIMED_ONE_IN
+    return day(run, visits=min(MAX_IN_MESH, room // 2 // run.nodes))
 
 
 def _age(mesh: Mesh, visits: int) -> None:

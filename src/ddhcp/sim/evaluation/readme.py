@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Sequence
 from statistics import median
 
-from .measurement import CENTRAL, CLASSIC, COMPARED, MAX_AGED_NODES, RECIPE_PREFIX_LEN, Contender, select, values
+from .measurement import CENTRAL, CLASSIC, COMPARED, MAX_DISKLESS_NODES, RECIPE_PREFIX_LEN, Contender, select, values
 from .tables import Results, number, runs_with_duplicate, table, tight_pool, version
 
 MARK = "<!-- measured: mesh -->"
@@ -64,7 +64,7 @@ def _life_cycle_row(results: Results) -> list[str]:
 
 
 def _air_row(results: Results) -> list[str]:
-    nodes = max((each.run.nodes for each in select(results, "day") if each.run.nodes <= MAX_AGED_NODES), default=0)
+    nodes = max((each.run.nodes for each in select(results, "day") if each.run.nodes <= MAX_DISKLESS_NODES), default=0)
 
     def air(contender: Contender) -> str:
         scenarios = ("day",) if contender == CLASSIC else ("day", "aged-day")

@@ -14,7 +14,7 @@ from .central import CentralServer
 from .lived_in import SHORT, lived_in, routers
 from .mesh import Run
 from .move import move
-from .ordinary_day import VISITS, day, town
+from .ordinary_day import aged_day, day, town
 from .slow_router import slow_reboot
 
 SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
@@ -22,7 +22,7 @@ SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "move": move,
     "central": partial(lived_in, model=CentralServer),
     "day": day,
-    "aged-day": partial(day, visits=VISITS),
+    "aged-day": aged_day,
     "town": town,
     "routers": routers,
     "short": partial(routers, plan=SHORT),
