@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.core.membership import address_usage
 from ddhcp.core.membership.discovery import FEW_PEERS
 from ddhcp.core.policy import AddressRange, Policy
 from ddhcp.swarm import Hello, Subnets
@@ -68,3 +69,30 @@ def test_only_a_small_mesh_repeats_its_counts_for_each_node_that_returns(nodes, 
     mesh.run_for(200)
     unicasts = [packet.message for packet in mesh.take_packets() if packet.receiver is not None]
     assert any(isinstance(each, Subnets) and each.usage for each in unicasts) == is_repeated
+
+
+@pytest.mark.parametrize(
+    ("peers", "lease_s", "guests", "gap_s"),
+    [
+        (FEW_PEERS, 1800, 1, FEW_PEERS),
+        (FEW_PEERS + 1, 300, 1, 100),
+        (FEW_PEERS + 1, 7200, 1, address_usage.MAX_QUIET_GAP_S),
+        (FEW_PEERS + 1, 1800, 5, FEW_PEERS + 1),
+    ],
+    ids=["small mesh", "short leases", "long leases", "a rush"],
+)
+def test_a_large_mesh_gathers_the_changes_of_a_count_until_it_needs_a_block(peers, lease_s, guests, gap_s):
+    mesh = VirtualMesh(peers + 1, replace(MESH, lease_time_s=lease_s, spare_leases=1))
+    mesh.arrive(0, gap_s=0)
+
+    def next_report_at():
+        for _ in range(700):
+            mesh.live(1)
+            for packet in mesh.take_packets():
+                if packet.sender == 0 and isinstance(packet.message, Subnets) and packet.message.usage:
+                    return packet.at
+        pytest.fail("no report")
+
+    first_at = next_report_at()
+    mesh.arrive(*[0] * guests, gap_s=0)
+    assert next_report_at() - first_at == pytest.approx(gap_s, abs=1)

@@ -29,6 +29,8 @@ from .discovery import FEW_PEERS
 
 FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is free
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
+MAX_QUIET_GAP_S: Final = 600.0  # the same in a large mesh, while the node gains and loses no block
+QUIET_GAPS_PER_LEASE: Final = 3  # so the counts lag less than a lease outlasts its device
 FULL_REPORT_GAPS: Final = 10  # unchanged counts are repeated, in case of loss, after so many gaps
 FULL_REPORT_S: Final = 3600.0  # but no sooner than this
 REBOOT_S: Final = 120.0  # for this long a stopped node's report still counts, and its blocks' new owners send none
@@ -197,9 +199,18 @@ class AddressUsage(Component):
         if self._block_moves != self._leases.block_moves:
             return context.link_up_at  # at once, so that ``run`` notes the change
         if self._leases.usage_version != self._sent_version:  # a count has changed
-            return max(context.link_up_at, self._sent_at + gap_s)
+            return max(context.link_up_at, self._sent_at + max(gap_s, self._quiet_gap_s()))
         full_report_at = self._full_report_at if self._sent else math.inf
         return min(max(self._report_moves_at, self._sent_at + gap_s), full_report_at)
+
+    def _quiet_gap_s(self) -> float:
+        """Return how long a changed count may wait. A large mesh would flood one report for almost every visitor.
+
+        A rush is not delayed, since it needs new blocks.
+        """
+        if len(self._peers) <= FEW_PEERS or self._report_moves_at < math.inf:
+            return 0.0
+        return min(MAX_QUIET_GAP_S, self._context.longest_lease_s / QUIET_GAPS_PER_LEASE)
 
     def run(self, now: float) -> None:
         """Schedule a report if this node has gained or lost a block, and send a report that is due."""
