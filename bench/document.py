@@ -297,25 +297,25 @@ def _details(results: Results) -> str:
     return table(["case", "result"], rows.items())
 
 
-def _beside_kea(results: Results, scenario: Scenario, program: str = DDHCP) -> str:
-    """Compare the rates of new clients. A second decimal would differ from one benchmark to the next."""
-    found = _ratio(results, scenario, "acquire", program)
-    if found is None:
-        return NOT_MEASURED
-    times = f"{found.median:.1f} times"
-    return f"about as fast as Kea ({times})" if _doubt(found) else f"{times} as fast as Kea"
+def _rough_rate(results: Results, scenario: Scenario, program: str) -> str:
+    """Return the median rate of new clients. A third digit would differ from one benchmark to the next."""
+    found = spread(_values(results, f"{scenario.name} {program}", "acquire", "per_s"))
+    return f"{float(f'{found.median:.2g}'):,.0f}" if found else NOT_MEASURED
 
 
 def _headlines(results: Results) -> str:
-    """Return the README's sentences on speed."""
+    """Return the README's table of speeds, below its method."""
     machine = results["machine"]
-    return paragraph(
-        f"The [benchmark](docs/explanation/performance.md) counts new clients a second for {build_name(machine)} "
-        f"and Kea {machine['kea']}. Only ddhcp probes addresses and syncs each lease. "
-        f"A pair is {_beside_kea(results, PAIR)}, and one server is {_beside_kea(results, SINGLE)}. "
-        f"One DHCPv6 server is {_beside_kea(results, IPV6)}, "
-        f"and one server of the pure build is {_beside_kea(results, SINGLE, PURE)}."
+    method = paragraph(
+        f"The [benchmark](docs/explanation/performance.md) compares {build_name(machine)} and Kea {machine['kea']}. "
+        "Only ddhcp probes addresses and syncs each lease."
     )
+    rows = []
+    for title, scenario in (("one server", SINGLE), ("a pair", PAIR), ("one DHCPv6 server", IPV6)):
+        ratio = _ratio(results, scenario, "acquire")
+        rates = [_rough_rate(results, scenario, program) for program in (DDHCP, PURE, scenario.rival)]
+        rows.append([title + (_doubt(ratio) if ratio else ""), *rates])
+    return "\n\n".join([method, table(["new clients a second", "compiled", "pure Python", "Kea"], rows)])
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {

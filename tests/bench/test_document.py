@@ -88,12 +88,12 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     for run in found["runs"]["ipv6 ddhcp"]:
         run["acquire"] = {"per_s": 500}
     for run in found["runs"][f"single {PURE}"]:
-        run["acquire"] = {"per_s": 300}
+        run["acquire"] = {"per_s": 308}
     status, page = write(found)
     assert status == 0
     assert "compiled build of ddhcp 0.5.0 and Kea 3.0.4." in page
-    assert "A pair is 2.0 times as fast as Kea, and one server is 2.0 times as fast as Kea." in page
-    assert "One DHCPv6 server is 0.5 times as fast as Kea, and one server of the pure build is 0.3 times" in page
+    assert "| one server | 2,000 | 310 | 1,000 |" in page
+    assert "| one DHCPv6 server | 500 | not measured | 1,000 |" in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
 
@@ -137,14 +137,14 @@ def test_the_headlines_claim_no_lead_if_rounds_disagree(write) -> None:
     found = complete()
     found["runs"]["single ddhcp"][0]["acquire"] = {"per_s": 900}
     assert "| faster; rounds disagree |" in SECTIONS["new clients"](found)
-    assert "one server is about as fast as Kea" in write(found)[1]
+    assert "| one server; rounds disagree | 2,000 |" in write(found)[1]
 
 
 def test_the_headlines_admit_a_lower_median_although_rounds_disagree(write) -> None:
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "A pair is about as fast as Kea (0.9 times)" in write(found)[1]
+    assert "| a pair; rounds disagree | 900 |" in write(found)[1]
 
 
 def test_written_and_unwritten_renewals_stand_apart() -> None:
