@@ -125,9 +125,8 @@ class Loop:
         self._parts.cluster.rotation.resume(self._parts.store.path)
         self._restore(stored, now)
         migrate_hosts(stored.hosts, self._parts.shared_config, self._effect_runner.store)
-        self._parts.recorder.start(
-            self._parts.shared_config.effective.settings[schema.HISTORY], now, has_history=stored.has_history
-        )
+        retention_s = self._parts.shared_config.effective.settings[schema.HISTORY]
+        self._parts.recorder.start(retention_s, now, has_history=stored.has_history, stored=stored.leases)
         self._links.rescan(now)
         self._parts.follow_addresses()
         self._parts.cluster.await_configuration()

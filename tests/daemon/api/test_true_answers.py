@@ -267,3 +267,12 @@ def test_a_name_that_gives_no_host_name_is_refused(lan):
         call(lan.servers[0], "Кухня 1")
     with pytest.raises(ValueError, match="only for a reservation"):
         lan.servers[0].ask("set-entry", form="global", called="pi")
+
+
+def test_a_partner_that_is_known_by_ipv6_alone_has_no_ipv4_address(lan):
+    server = lan.servers[0]
+    assert server.ask("peers")["peers"][0]["client_address"] == "10.0.0.3"
+    for number in (0, 1):
+        lan.feed(number, e.ClientLinkDown(lan.client_link(number).name))
+    lan.run_for(60)
+    assert "client_address" not in server.ask("peers")["peers"][0]

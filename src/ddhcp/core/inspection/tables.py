@@ -195,7 +195,7 @@ class Inspection(Component):
                     shared.append(link)
             return next((dotted(link.address) for link in shared + links if link.address), "")
         peer = self._peers.get(node)
-        return dotted(peer.partner_address) if peer is not None and peer.partner_address else ""
+        return dotted(peer.partner_address) if peer is not None and 0 < peer.partner_address < FIRST_SLOT else ""
 
     def totals(self) -> Totals:
         """Return the node's address block, lease and peer counts."""
@@ -412,6 +412,13 @@ class Inspection(Component):
         """Return when any node last granted the lease of ``address``, if that is known."""
         lease = self._leases.at(address)
         return lease.renewed_at if lease is not None and lease.renewed_at > LONG_AGO else None
+
+    def granted_until(self, address: Address) -> float | None:
+        """Return the latest end of the last known grant of ``address``; None for a lease that is only from a store."""
+        lease = self._leases.at(address)
+        if lease is None or lease.renewed_at == LONG_AGO:
+            return None
+        return lease.renewed_at + lease.term_s
 
     def shortened_end(self, lease: StoredLease, now: float) -> float | None:
         """Return the end of a running lease by this node's last ACK, if the table records a later one.

@@ -431,7 +431,10 @@ def describe_lease(inspect: Inspection, lease: StoredLease, address: str, who: s
         case "leased":
             others = "; other clients get a NAK" if lease.address < FIRST_SLOT else ""
             term = "without expiry" if is_endless(left_s) else f"for up to {left}"
-            return f"{address} is leased to {who} {term}{others}."
+            text = f"{address} is leased to {who} {term}{others}."
+            if inspect.renewed_at(lease.address) is None and lease.held_until > lease.expires_at:
+                text += " The lease may have ended sooner: a restarted server allows for unrecorded renewals."
+            return text
         case "offered":
             return f"{address} is offered to {who}, which has not requested it yet ({left} left)."
         case "kept" if keys.is_former_host(lease.identity):

@@ -49,6 +49,11 @@ def _has_recorded_end(row: HistoryRow) -> bool:
     return row.ended_at == row.heard_at
 
 
+def _authority(period: Period) -> tuple[bool, int, str]:
+    """Rank the reports of who has served a device, in the same way whichever node is asked."""
+    return period.is_first_hand, int(period.row.heard_at), period.node or ""
+
+
 def _joined(first: Period, second: Period) -> Period:
     """Join two overlapping periods.
 
@@ -58,7 +63,7 @@ def _joined(first: Period, second: Period) -> Period:
     older, newer = sorted((first.row, second.row), key=lambda row: (int(row.heard_at), _has_recorded_end(row)))
     ends = [newer.ended_at] if _has_recorded_end(newer) else [older.ended_at, newer.ended_at]
     ended_at = None if None in ends else max(end or 0.0 for end in ends)
-    best_source = second if second.is_first_hand and not first.is_first_hand else first
+    best_source = max(first, second, key=_authority)
     row = replace(
         newer, began_at=first.row.began_at, ended_at=ended_at, hostname=newer.hostname or older.hostname,
         circuit_id=newer.circuit_id or older.circuit_id, remote_id=newer.remote_id or older.remote_id,

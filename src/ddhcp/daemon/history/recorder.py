@@ -55,11 +55,17 @@ class HistoryRecorder:
         self._clock = clock
         self.retention_s = 0
         self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()  # holder and time of the last write
+        self._last_ends: dict[Address, float] = {}  # as stored before the start, by the node's clock
         self._prune_at = math.inf
         self._predating = LeaseScan(node)  # of the leases that were running when the history was turned on
 
-    def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
-        """Set the retention time after the store is loaded. ``has_history``: an earlier run has left entries."""
+    def start(self, retention_s: int, now: float, *, has_history: bool, stored: Sequence[StoredLease] = ()) -> None:
+        """Set the retention time after the store is loaded. ``has_history``: an earlier run has left entries.
+
+        ``stored``: the leases as the store had them, before the node allowed for renewals that were not written.
+        """
+        if retention_s:
+            self._last_ends = {row.address: row.expires_at for row in stored if row.state == "leased"}
         if has_history:
             self.retention_s = retention_s
             self._prune_at = now
@@ -74,6 +80,7 @@ class HistoryRecorder:
             return
         if not retention_s:
             self._predating.cancel()
+            self._last_ends.clear()
             self._written.clear()
         elif not self.retention_s:
             # The history is turned on. Record all running leases, since a client may not be heard for days.
@@ -106,7 +113,26 @@ class HistoryRecorder:
     def on_rows(self, rows: list[StoreEffect]) -> None:
         """Add the history of the leases in a batch of store rows to that batch."""
         if self.retention_s:
-            rows += [self._of_lease(row.lease) for row in rows if isinstance(row, SaveLease)]
+            leases = [row.lease for row in rows if isinstance(row, SaveLease)]
+            rows += filter(None, map(self._of_row, leases))
+
+    def _of_row(self, lease: StoredLease) -> SavePast | None:
+        """Return the entry for a row that the node stores, if the row shows a running grant or an end.
+
+        A lease is also stored as running at its expiry, and after a crash for as long as it might have been renewed.
+        """
+        if lease.state == "leased":
+            ends_at = self._node.inspect.granted_until(lease.address)
+            if ends_at is None or min(ends_at, lease.expires_at) <= self._clock():
+                return None
+        entry = self._of_lease(lease)
+        self._last_ends.pop(lease.address, None)
+        return entry
+
+    def _overdue_s(self, address: Address) -> float:
+        """Return how long ago the last known grant of an address ran out; 0 if it still runs, or none is known."""
+        ends_at = self._node.inspect.granted_until(address) or self._last_ends.get(address, math.inf)
+        return max(0.0, self._clock() - ends_at)
 
     def record(self, lease: StoredLease) -> None:
         """Record a binding that is not kept in the lease store, such as an address that a host has registered."""
@@ -122,6 +148,7 @@ class HistoryRecorder:
         address, mac = _address_and_holder(*arguments[1:])
         if event.startswith("release"):
             self._written.pop(address, None)
+            at -= self._overdue_s(address)
             self._save(_appending(StoredPast(address, mac, at, until=at)))
             return
         written_for, written_at = self._written.get(address, (b"", 0.0))
@@ -165,7 +192,8 @@ class HistoryRecorder:
             mac = holder_key(held.mac, held.address, held.length, held.duid)
             port = {_CIRCUIT_ID: held.interface_id, _REMOTE_ID: held.remote_id}
         if lease.state != "leased":
-            at -= max(0.0, self._clock() - lease.expires_at)  # the lease may have ended while this node was down
+            # The lease may have ended while this node was down.
+            at -= max(self._overdue_s(lease.address), self._clock() - lease.expires_at)
             return _appending(StoredPast(lease.address, mac, at, until=at))
         # A node may lose its replica before the lease ends, and would then never record the end. So the entry of a
         # replica gets an estimate. ``held_until`` covers the renewals that the replica is not told of.
