@@ -6,6 +6,7 @@ import contextlib
 import logging
 import random
 import time
+import tomllib
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
@@ -145,7 +146,7 @@ def test_the_review_looks_at_subnets_classes_ranges_and_the_own_file(make_server
     """
     server = make_server(OWN_FILE + own, shared)
     assert left_behind(server.edit('network = "192.168.1.0/24"', 'network = "10.10.0.0/22"'))[1:] == [
-        "ntp-servers 192.168.1.4, log-servers 192.168.1.5, routers 192.168.1.1",
+        "log-servers 192.168.1.5, routers 192.168.1.1, ntp-servers 192.168.1.4",
         "the range 192.168.1.100-192.168.1.199, the class tills, the class phones",
         f"2 reservations, {CAMERA}, a device in lan.toml (192.168.1.29)",
     ]
@@ -291,3 +292,54 @@ def test_rebuilds_do_not_pile_up():
     for each in started:  # which grows
         each.settle(ValueError())
     assert len(started) == 2  # the first may have read the interfaces before their last change
+
+
+def test_the_review_names_an_address_of_the_former_network_in_any_setting(make_server):
+    shared = f"""
+    subnet = [{{ network = "192.168.1.0/24", name = "192.168.1.0" }}]
+    reservation = [{{ mac = "{CAMERA}", options.dns-servers = ["192.168.1.54", "fd00::53"] }}]
+    options = {{ 121 = "172.16.0.0/16 192.168.1.9", tftp-server = "192.168.1.10" }}
+    labels = {{ "{PRINTER}" = "was 192.168.1.11" }}
+    [dhcp]
+    next-server = "192.168.1.4"
+    boot-file = "http://192.168.1.5/8/boot-1.192.168.1.12-999.1.1.1"
+    leasequery-sources = ["192.168.1.6", "10.9.9.9"]
+    relays = ["192.168.1.8/30", "192.168.0.0/16", "192.168.0.0/23"]
+    """
+    server = make_server(f'{OWN_FILE}dhcp.accepted-servers = ["192.168.1.7"]', shared)
+    named = ", ".join(left_behind(server.edit(*MOVE))[1:])
+    assert set(named.split(", ")) == {
+        "accepted-servers 192.168.1.7", "boot-file 192.168.1.5", "routes 192.168.1.9",
+        "dns-servers 192.168.1.54", "leasequery-sources 192.168.1.6", "next-server 192.168.1.4",
+        "relays 192.168.1.8/30", "tftp-server-name 192.168.1.10",
+    }  # fmt: skip
+
+
+def test_the_review_names_a_class_that_a_grown_subnet_turns_off(make_server):
+    limits = {"kids": "192.168.1.0/24", "wide": "192.168.0.0/16", "guests": "10.5.0.0/24"}
+    classes = "".join(f'[[class]]\nname = "{x}"\nuser-class = "{x}"\nsubnets = "{limits[x]}"\n' for x in limits)
+    server = make_server(shared=SHARED + classes)
+    warnings = server.edit('network = "192.168.1.0/24"', 'network = "192.168.0.0/23"')
+    assert [each for each in warnings if "class" in each] == [
+        "class kids no longer applies in subnet 192.168.0.0/23; write that network in the class's subnets"
+    ]
+
+
+def test_a_reservation_that_is_left_behind_can_be_renamed_and_its_move_undone(server):
+    server.edit(*MOVE)
+    server.readdress("10.10.0.2/22")
+    server.ask("reserve-host", mac=PRINTER, name="plotter")
+    with pytest.raises(ValueError, match=r"10\.77\.0\.21 is in no subnet"):
+        server.ask("reserve-host", mac=PRINTER, address="10.77.0.21")
+    before = server.ask("config-show")["toml"]
+    server.ask("reserve-host", mac=PRINTER, address="10.10.0.21")
+    server.ask("config-rollback")
+    assert tomllib.loads(server.ask("config-show")["toml"]) == tomllib.loads(before)
+
+
+@pytest.mark.parametrize("addresses", [("192.168.1.2/24", "10.10.0.2/22"), ("10.10.0.2/22",)])
+def test_explain_promises_no_reserved_address_that_is_left_behind(server, addresses):
+    assert "in no subnet" not in str(server.ask("explain", subject=PRINTER)["because"])
+    server.edit(*MOVE)
+    server.readdress(*addresses)
+    assert "in no subnet" in str(server.ask("explain", subject=PRINTER)["because"])

@@ -1,30 +1,39 @@
-"""Name what an edit of a subnet's network leaves behind: servers, routers, DNS servers, ranges and reservations.
+"""Name what an edit of a subnet's network leaves behind: servers, ranges, reservations and addresses in settings.
 
 A network moves in several steps, each of which must be accepted. So these are warnings, and no errors.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv4Network
+from typing import Final
 
-from ..console.phrases import counted, listed
+from ..console.phrases import MAX_NAMED, counted, listed
 from ..core.address_set import AddressSet
-from ..core.policy import Network
+from ..core.policy import Network, Policy
 from ..core.pool import dotted
-from ..settings import dhcp
+from ..dhcp import format_option, option_name
+from ..settings import dhcp, schema
 from ..settings.addresses import read_ipv4
+from ..settings.labels import LABELS
 from .shared_config.entries import RESERVATION, try_parse
 from .shared_config.overlay import Effective
-from .shared_config.renumbering import Renumbering, named_hosts
+from .shared_config.renumbering import Renumbering
 
 Servers = Mapping[str, Sequence[str]]  # the IP addresses of each server, by its name
+_ADDRESS: Final = re.compile(r"(?<![\d.])\d+(?:\.\d+){3}(?!\.?\d)")
+# These settings have warnings of their own, or are mere descriptions.
+_NOT_SEARCHED: Final = frozenset(
+    each.name for each in (schema.NETWORK_SETTING, dhcp.RANGES, dhcp.HOST_ADDRESS, dhcp.IN_SUBNETS, dhcp.NAME, LABELS)
+)
 
 
 def left_behind(before: Effective, after: Effective, servers: Servers) -> Iterator[str]:
     """Yield a warning for each kind of thing that is still in the part of a subnet that the edit removes."""
     change = Renumbering(before.config.policy, after.config.policy)
-    yield from _about_masks(change)
+    yield from _about_masks(change, after.config.policy)
     left = change.left
     if not left.spans:
         return
@@ -35,20 +44,56 @@ def left_behind(before: Effective, after: Effective, servers: Servers) -> Iterat
         yield f"all the rest of {networks} is leased too, while this server's interface is in that network"
     if stayers := list(_servers(change, servers)):
         yield f"{where}: {counted(len(stayers), 'server')}, {listed(stayers)}; give each an address in the new network"
-    if options := list(dict.fromkeys(f"{name} {dotted(x)}" for name, x in named_hosts(after.config) if x in left)):
-        yield f"{where}: {listed(options)}; set the new addresses"
+    settings = list(dict.fromkeys(_settings(after, left)))
+    for first in range(0, len(settings), MAX_NAMED):
+        yield f"{where}: {listed(settings[first : first + MAX_NAMED])}; set the new addresses"
     if ranges := list(_ranges_and_classes(after, left)):
         yield f"{where}: {listed(ranges)}; move or remove each"
     if hosts := list(_reservations(after, left)):
         yield f"{where}: {counted(len(hosts), 'reservation')}, {listed(hosts)}; move or remove each"
 
 
-def _about_masks(change: Renumbering) -> Iterator[str]:
+def _about_masks(change: Renumbering, policy: Policy) -> Iterator[str]:
     """Warn of a subnet that has grown or shrunk, since only the devices learn the new mask by DHCP."""
     removed = AddressSet(network.span for network in change.removed)
     for new in change.added:
         if removed.overlaps(*new.span):
             yield f"subnet {new}: the router, the servers and other static hosts need the mask /{new.prefix_len} too"
+            yield from _outgrown_classes(new, policy)
+
+
+def _outgrown_classes(new: Network, policy: Policy) -> Iterator[str]:
+    """Warn of the classes that name a part of a subnet, but not its first address, by which they would apply."""
+    for each in policy.classes:
+        named = AddressSet(network.span for network in each.subnets)
+        if named.overlaps(*new.span) and new.prefix not in named:
+            yield f"class {each.name} no longer applies in subnet {new}; write that network in the class's subnets"
+
+
+def _settings(after: Effective, left: AddressSet) -> Iterator[str]:
+    """Name each address of ``left`` in any setting or option, be it global or of a subnet, class or reservation."""
+    tables = [entry.values for kind in dhcp.ENTRIES for entry in after.settings.all_of(kind)]
+    for table in (after.settings.given, *tables):
+        for key, value in table.items():
+            name = key.removeprefix("dhcp.")
+            if name not in _NOT_SEARCHED:
+                yield from _addresses_in(name, value, left)
+
+
+def _addresses_in(name: str, value: object, left: AddressSet) -> Iterator[str]:
+    """Name each address of ``left`` in one value, also inside a text such as a URL."""
+    if name == dhcp.OWN_OPTIONS.name and isinstance(value, Mapping):
+        for code in sorted(value):
+            yield from _addresses_in(option_name(code), format_option(code, value[code]), left)
+    elif isinstance(value, tuple):
+        for item in value:
+            yield from _addresses_in(name, item, left)
+    elif isinstance(value, IPv4Network):
+        if not any(left.gaps(int(value[0]), int(value[-1]))):
+            yield f"{name} {value}".removesuffix("/32")
+    else:
+        addresses = filter(None, map(read_ipv4, _ADDRESS.findall(str(value))))
+        yield from (f"{name} {address}" for address in addresses if int(address) in left)
 
 
 def _servers(change: Renumbering, servers: Servers) -> Iterator[str]:

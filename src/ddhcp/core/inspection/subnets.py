@@ -108,6 +108,10 @@ class SubnetInspection(Component):
         plan = self._leases.plan
         return any(map(plan.size_of, plan.scopes_of(subnet)))
 
+    def has_subnet(self, address: Address) -> bool:
+        """Return whether an address is in a subnet or the pool, and not merely in the network of an interface."""
+        return self._leases.plan.network_at(address) is not None
+
     def usage(self, now: float, at: Address | None = None) -> dict[ScopeNumber, Room]:
         """Count the addresses of each subnet, or of the subnet of ``at``. A removed one is left out once unused."""
         plan = self._leases.plan

@@ -315,13 +315,17 @@ class ConfigCommands:
             wanted = {**self.manager.consistent_values(past), **labels.values_of(past)}
             return edits.restore({**shared.values, **labels.values_of(shared)}, wanted)
 
-        return self.change(
-            make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True, counts_clients=True, is_document=True
-        )
+        return self._go_back(make, arguments)
 
     def rollback(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Undo the most recent configuration change."""
-        return self.change(edits.rollback, arguments, CONFIRM_BULK_S, counts_clients=True, is_document=True)
+        return self._go_back(edits.rollback, arguments)
+
+    def _go_back(self, make: Callable[[RecordMap], Changes], arguments: Arguments) -> Deferred[replies.Change]:
+        """Return to an earlier state. That state was accepted, even if some of its entries are not in force."""
+        return self.change(
+            make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True, counts_clients=True, is_document=True
+        )
 
     def resolve(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Clear the shared configuration's edit conflicts, or those of ``keys``, keeping the values in force."""

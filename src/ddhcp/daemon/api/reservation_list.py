@@ -250,6 +250,8 @@ class ReservationList:
         own_lease = inspect.record_of(chaddr)
         if lease is not None and lease.state == "leased" and lease.chaddr == chaddr:
             return ""
+        if not self._node.subnets.has_subnet(address):
+            return "the address is in no subnet; correct the reservation"
         if address in self._node.held():
             return "an operator has excluded the address from leasing (ddhcpctl reserve)"
         if lease is not None and lease.state == "kept":

@@ -383,7 +383,7 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
     """
     change = Renumbering(before.config.policy, after.config.policy)
     for key, reason in after.rejected.items():
-        if is_exempt(key):
+        if is_exempt(key) or _fault(reason) == _fault(before.rejected.get(key, "")):
             continue
         if key in changes:
             raise ValueError(f"{key}: {reason}")
@@ -400,6 +400,11 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
     for host, reason in after.stranded_hosts().items():
         if host not in already_stranded:
             raise ValueError(f"{after.local.file} has {host}, which this would break: {reason}")
+
+
+def _fault(reason: str) -> str:
+    """Return why an entry is invalid, without the entry's name, which an edit may change."""
+    return reason.split(": ", 1)[-1]
 
 
 def build_strictly(local: Settings, shared: RecordMap, build: Build) -> Effective:
