@@ -173,8 +173,8 @@ host dock { hardware ethernet 02:00:5e:00:00:03; fixed-address 10.2.0.5; option 
          "options": {"ntp-servers": ["10.2.0.7"]}}
     ]  # fmt: skip
     assert notes == [
-        "10.2.0.5: the host now has the settings of the first one with its address",
-        "10.2.0.5: the host now has the settings of the first one with its address",
+        "10.2.0.5: merged with the first host of this address, whose settings apply; two devices need two addresses",
+        "10.2.0.5: merged with the first host of this address, whose settings apply; two devices need two addresses",
     ]
 
 

@@ -215,7 +215,8 @@ def _merge_by_address(hosts: list[Host], model: ImportModel) -> list[Host]:
             getattr(first, kind).extend(getattr(host, kind))
         first.label = ", ".join(filter(None, dict.fromkeys((*first.label.split(", "), host.label))))[:MAX_LENGTH]
         if (host.hostname, host.scopes, host.tags) != (first.hostname, first.scopes, first.tags):
-            model.note(host.location, host.address, "the host now has the settings of the first one with its address")
+            reason = "merged with the first host of this address, whose settings apply; two devices need two addresses"
+            model.note(host.location, host.address, reason, Severity.SERVICE)
     return merged
 
 

@@ -18,6 +18,7 @@ from ddhcp.daemon.links.examination import Examination, Link, Results
 from ddhcp.daemon.links.host_network import is_forwarding
 from ddhcp.daemon.links.interfaces import get_interface
 from ddhcp.daemon.links.ipv6 import diagnose_link_local
+from ddhcp.daemon.links.miswiring import interface_faults
 from ddhcp.daemon.links.own_addresses import OwnAddresses
 from ddhcp.daemon.links.questions import Questions
 from ddhcp.daemon.start import start
@@ -111,5 +112,9 @@ def test_a_port_of_a_bridge_is_not_advised_to_get_an_address():
         for attempt in attempts:
             with pytest.raises(StartError, match=r"port of the bridge br0.*write br0 instead in client-interfaces"):
                 attempt()
+        for file, place in (("", "(-c)"), ("lan.toml", "(client-interfaces in lan.toml)")):
+            assert interface_faults(["eth0"], None, is_mesh=False, file=file)[0].text.endswith(place)
+        for file, place in (("", "(-i)"), ("lan.toml", "(server-interface in lan.toml)")):
+            assert interface_faults([], "eth0", is_mesh=False, file=file)[0].text.endswith(place)
     finally:
         ip("link delete br0")

@@ -20,5 +20,6 @@ def wiring_findings(node: Node, local: Settings) -> list[Finding]:
         and any(map(links[view.interface].has, addresses_in(view.options[OPT_ROUTER].value)))
     ]
     clients = local[schema.CLIENT_INTERFACES]
-    faults = interface_faults(clients, local[schema.SERVER_INTERFACE], is_mesh=node.inspect.is_mesh_node)
+    server = local[schema.SERVER_INTERFACE]
+    faults = interface_faults(clients, server, is_mesh=node.inspect.is_mesh_node, file=local.file)
     return [finding("wiring-wrong", f"{fault.text}.") for fault in (*faults, *forwarding_faults(routed))]

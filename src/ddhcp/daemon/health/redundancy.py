@@ -273,7 +273,7 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) ->
             f"client. Repair the link or, if the partner is off, run `{peer_down}`."
         ), [peer_down]
     if is_unconfirmed:
-        return "Start that server, or repair the link.", []
+        return "That server is off, or the link needs repair.", []
     if view.has_resigned:  # back from a clean stop, and not synchronised since
         return (
             "This server renews only the leases from before its shutdown, and handed most free addresses over then. "

@@ -28,7 +28,7 @@ def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement], e
         return {"safe": True, "reason": "This server has nothing to lease."}
     if not node.subnets.reach.has_partners:
         return {"safe": True, "reason": _cost_to_own_devices(node, served)}
-    reason = "Other servers have all leases, and serve every subnet."
+    reason = "Other servers have all leases, and serve every subnet that this one serves."
     if unproven := _without_other(served, PROVEN):
         reason += f" No client or check has yet shown that for {listed(unproven)}."
     if any("routers" in gateway.roles for gateway in evidence.gateways(each.subnet for each in served)):

@@ -21,16 +21,23 @@ class Fault(NamedTuple):
     is_fatal: bool = False
 
 
-def interface_faults(client_names: Sequence[str], server_name: str | None, *, is_mesh: bool) -> list[Fault]:
-    """Judge the choice of the client interfaces and the server interface. A missing one is reported elsewhere."""
+def interface_faults(
+    client_names: Sequence[str], server_name: str | None, *, is_mesh: bool, file: str = ""
+) -> list[Fault]:
+    """Judge the choice of the client interfaces and the server interface. A missing one is reported elsewhere.
+
+    ``file``: the configuration of a server that is set up, on which ``ddhcp init`` no longer applies -c and -i.
+    """
+    client_role = f"client interface (client-interfaces in {file})" if file else "client interface (-c)"
+    server_role = f"server interface (server-interface in {file})" if file else "server interface (-i)"
     faults: list[Fault] = []
     with contextlib.suppress(OSError):  # an interface has just gone
         clients = list(filter(None, map(get_interface, client_names)))
         server = get_interface(server_name) if server_name and server_name not in client_names else None
         if server is not None:
-            faults += _port_faults(server, "server interface (-i)", client_names if is_mesh else ())
+            faults += _port_faults(server, server_role, client_names if is_mesh else ())
         for client in clients:
-            faults += _port_faults(client, "client interface (-c)", [server_name] if is_mesh and server_name else ())
+            faults += _port_faults(client, client_role, [server_name] if is_mesh and server_name else ())
         if is_mesh and server is not None and clients:
             faults += _swap_faults(clients[0], server)
     return faults
