@@ -11,14 +11,17 @@ from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Policy, Probe
 from ddhcp.core.records import StoredBlock, StoredClaim
 from ddhcp.core.state.absent_clients import MAX_IN_MESH
+from ddhcp.core.state.ranks import SILENT_SHARE
 from ddhcp.core.state.silences import MAINLAND, MAINLAND_FOR_S, MAX_SUSPECTS, SUSPECT_FOR_S
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm.sync import Sync
+from support.virtual_lan import VirtualLan
 from support.virtual_mesh import MESH, Device, VirtualMesh
 
 CONFIG = replace(MESH, is_mesh_node=True)
 POOL = CONFIG.pool
 HOUR_S = 3600
+STRANGER = b"s" * 16
 # With these, little happens in a week.
 SLOW = replace(
     CONFIG, lease_time_s=8 * HOUR_S, block_timeout_s=8 * HOUR_S, policy=Policy(conflicts=Conflicts(probe=Probe.NEVER))
@@ -51,6 +54,10 @@ def blocks_of(devices: list[Device]):
 def leave(mesh, devices):
     for device in devices:
         del mesh.devices[device.number]
+
+
+def silences_of(swarm, node=0):
+    return swarm.nodes[node]._components.ownership._silences
 
 
 def suspects_on_disk(mesh, node=0):
@@ -205,12 +212,78 @@ def test_only_the_answers_of_a_synchronisation_carry_suspects():
 
 
 def test_a_block_keeps_its_earliest_suspects_each_with_its_latest_cause():
-    silences = VirtualMesh(1, CONFIG).nodes[0]._components.ownership._silences
+    silences = silences_of(VirtualMesh(1, CONFIG))
     suspects = [(bytes([number]) * 16, float(number)) for number in range(1, 10 * MAX_SUSPECTS)]
     for node, at in reversed(suspects):
         for cause_at in (at - 0.5, at, at - 0.2):
             silences.note_user(100, node, cause_at)
     assert silences.suspects(100) == suspects[:MAX_SUSPECTS]
+
+
+@pytest.mark.interpreted
+def test_a_section_has_room_for_its_members_first(monkeypatch):
+    monkeypatch.setattr("ddhcp.swarm.sync.MAX_MEMBERS", 2)
+    mesh, roamer = hamlet_with_roamer()
+    monkeypatch.undo()
+    assert mesh.storing(roamer.address) == [0, 1]
+    assert not any(MAINLAND in packet.data for packet in mesh.packets)
+
+
+def test_a_partner_is_told_of_no_suspect():
+    lan = VirtualLan()
+    lan.arrive(1)
+    (address,) = lan.held.values()
+    index = lan.nodes[0].config.pool.index_of(address)
+    silences_of(lan).note_user(index, STRANGER, lan.now)
+    lan.restart(1)
+    lan.run_for(30)
+    assert [STRANGER in dict(silences_of(lan, node).suspects(index)) for node in (0, 1)] == [True, False]
+
+
+def test_a_silent_member_is_not_suspected_of_the_addresses_that_it_may_not_allocate():
+    mesh = VirtualMesh(2, CONFIG)
+    (resident,) = mesh.arrive(0, gap_s=10)
+    mesh.split(0)
+    silences_of(mesh).note_user(POOL.index_of(resident.address), mesh.addresses[1], mesh.now)
+    mesh.live(900)
+    assert not is_suspected(mesh, resident.address ^ 1)
+
+
+def test_an_earlier_suspect_that_is_not_missed_does_not_hide_a_later_one():
+    mesh = VirtualMesh(2, CONFIG)
+    address = unclaimed_address(mesh)
+    for node in (mesh.addresses[1], STRANGER):
+        silences_of(mesh).note_user(POOL.index_of(address), node, mesh.now)
+    assert is_suspected(mesh, address)
+
+
+def test_each_suspect_of_a_block_ends_by_its_own_age():
+    mesh = VirtualMesh(2, CONFIG)
+    silences, now = silences_of(mesh), mesh.now
+    silences.note_user(100, MAINLAND, now - SUSPECT_FOR_S)
+    silences.note_user(100, STRANGER, now)
+    mesh.run_for(900)
+    assert silences.suspects(100) == [(STRANGER, now)]
+
+
+def test_an_address_that_was_taken_over_keeps_the_rank_of_its_silent_owner():
+    mesh = VirtualMesh(2, CONFIG)
+    (roamer,) = mesh.arrive(1, gap_s=10)
+    mesh.split(0)
+    roamer.node = 0
+    mesh.live(1500)
+    assert mesh.nodes[0]._leases.lowest_deferred_rank(0) > SILENT_SHARE
+
+
+def test_a_lan_trusts_the_addresses_that_it_has_taken_over_from_a_retired_partner():
+    lan = VirtualLan()
+    lan.arrive(2)
+    lan.kill(1)
+    lan.run_for(300)
+    lan.retire(1, at=0)
+    lan.run_for(900)
+    assert lan.logged("addresses-taken-over")
+    assert lan.nodes[0]._leases.lowest_deferred_rank(0) is None
 
 
 def after_takeover(prefix_len):
