@@ -159,6 +159,8 @@ def _location(row: Row) -> str:
     if row["state"] != "leased":
         state = _KEPT if row["state"] == "kept" else row["state"]
         return f"{row['address']} was last leased to {who}; that lease is {state}."
+    if row["expires_in_s"] < 0 and "held_s" in row:
+        return f"{row['address']} was last leased to {who}."
     if row["node"] is None:
         lessor = row.get("lessor_name") or row.get("lessor")
         origin = f" from {lessor}" if lessor else ""
@@ -169,8 +171,10 @@ def _location(row: Row) -> str:
 
 
 def _shortened(row: Row) -> str:
+    left_s = row["expires_in_s"]
+    end = f"ran out {duration(-left_s)} ago" if left_s < 0 else f"ends in {duration(left_s)}"
     return (
-        f"The lease of {row['address']} was shortened, and ends in {duration(row['expires_in_s'])}. The address is "
+        f"The lease of {row['address']} was shortened, and {end}. The address is "
         "held until the former lease ends, in case the device has missed the ACK."
     )
 

@@ -151,7 +151,7 @@ def lease_row(
         "heard_ago_s": _ago(seen.heard_at, now) if seen is not None else None,
         "reserved": inspect.is_for_a_host(lease.address),
     }
-    if ends_at := reported_end or inspect.shortened_end(lease, now):
+    if ends_at := reported_end or inspect.shortened_end(lease):
         fields["held_s"] = fields["expires_in_s"]
         fields["expires_in_s"] = math.ceil(ends_at - now)
     # A "kept" address was left by its device, but a missing partner may still renew it. If that device is a former

@@ -130,7 +130,29 @@ def test_every_server_lists_the_end_of_a_shortened_lease(start, names, granter):
     assert [row["lessor"] for row in rows()] == [row["lessor"] for row in before]
     assert all(190 < row["expires_in_s"] < 220 and row["held_s"] > long_s - 100 for row in rows())
     lan.run_for(240)  # the device may have missed the ACK, and so keeps its address
-    assert all(row["expires_in_s"] > long_s - 400 for row in rows())
+    assert all(row["expires_in_s"] < 0 and row["held_s"] > long_s - 400 for row in rows())
+    for server in lan.servers:
+        assert "was last leased to" in said(server)[0]
+        assert "was shortened, and ran out" in said(server)[1]
+    assert lan.renew_by_unicast([1], granter) == {240}
+    lan.run_for(20)
+    lan.stopped.add(granter)  # its last report is older than that renewal
+    assert lan.servers[1 - granter].json("leases")["clients"][0]["expires_in_s"] > 0
+
+
+@pytest.mark.parametrize("granter", [0, 1])
+def test_an_old_report_of_a_shortened_lease_does_not_outlast_its_release(lan, granter):
+    assert lan.boot(1, at=0)
+    lan.pass_time(5)
+    lan.renew_by_unicast([1], granter)
+    lan.set_lease_time(60)
+    lan.renew_by_unicast([1], granter)
+    lan.run_for(90)
+    other = lan.servers[1 - granter]
+    assert "held_s" in str(other.json("leases"))
+    lan.stopped.add(granter)
+    other.feed_event(e.EndLease(lan.held[1]))
+    assert "held_s" not in str(other.json("leases"))
 
 
 @pytest.mark.parametrize("granter", [0, 1])

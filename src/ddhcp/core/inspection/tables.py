@@ -420,17 +420,17 @@ class Inspection(Component):
             return None
         return lease.renewed_at + lease.term_s
 
-    def shortened_end(self, lease: StoredLease, now: float) -> float | None:
+    def shortened_end(self, lease: StoredLease) -> float | None:
         """Return the end of a running lease by this node's last ACK, if the table records a later one.
 
-        The table keeps the end of a former, longer lease, because the client may have missed that ACK. So that
-        end applies again once the shorter lease has run out.
+        The table keeps the end of a former, longer lease, because the client may have missed that ACK. So the
+        result may lie in the past.
         """
         own = self._leases.at(lease.address)
         if own is None or own.identity != lease.identity or own.state is not LEASED or own.renewed_at > own.granted_at:
             return None
         ends_at = own.granted_at + own.acked_s
-        return ends_at if now < ends_at < own.expires_at - 1 else None
+        return ends_at if own.acked_s and ends_at < own.expires_at - 1 else None
 
     def copied_from(self, address: Address) -> NodeIdentity:
         """Return the node that announces the block of a replicated address, b"" if there is none."""

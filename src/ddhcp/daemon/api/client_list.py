@@ -270,7 +270,9 @@ class ClientList:
         if lease is None or reported is None or reported.source != inspect.place(address):
             return None
         ends_at = reported.at + reported.client.left_s
-        return (lease, ends_at) if now < ends_at < lease.expires_at - SAME_RENEWAL_S else None
+        if ends_at <= now and _is_later(inspect.sighting(address), _sighting(reported)):
+            return None  # the client has renewed since that report
+        return (lease, ends_at) if ends_at < lease.expires_at - SAME_RENEWAL_S else None
 
     def _owner(self, client: ReportedLease, now: float) -> NodeIdentity:
         """Return the owner of a reported lease. A node also reports the leases that it renews for their owner."""

@@ -39,7 +39,7 @@ class LeaseResponder:
         space = CLIENTS_BYTES
         for lease in leases:
             client = self._client(lease, now)
-            if (ends_at := self._node.inspect.shortened_end(lease, now)) is not None:
+            if (ends_at := self._node.inspect.shortened_end(lease)) is not None:
                 client = replace(client, left_s=math.ceil(ends_at - now))
             if request.reads_details:
                 client = with_details(client, lease)
@@ -68,7 +68,7 @@ class LeaseResponder:
         def stands_in(lease: StoredLease) -> bool:
             if lease.state != "leased" or not inspect.was_last_granted_here(lease.address):
                 return False
-            if inspect.shortened_end(lease, now) is not None:
+            if inspect.shortened_end(lease) is not None:
                 return True
             was_forwarded = (inspect.is_mesh_node or bool(silent)) and bool(inspect.place(lease.address))
             return was_forwarded or inspect.copied_from(lease.address) in silent
