@@ -123,3 +123,39 @@ def test_two_servers_that_have_served_a_device_name_the_same_one():
     # A peer reports whole seconds, so its row seems to begin first.
     assert named(("p", 1.5, 9.5), ("q", 1, 9)) == named(("p", 1, 9), ("q", 1.5, 9.5))
     assert named(("p", 1.5, 20), ("q", 1, 9)) == "p"
+
+
+@pytest.mark.parametrize(("outage_s", "count"), [(5, 1), (150, 2)])
+def test_a_device_that_starts_over_after_an_outage_has_a_new_period_if_its_lease_ran_out(pair, outage_s, count):
+    pair.crash((0, 1), outage_s)
+    pair.run_for(15)
+    assert pair.boot(1)
+    pair.run_for(5)
+    assert pair.boot(1)
+    pair.run_for(5)
+    for number in (0, 1):
+        *ended, _ = pair.periods(number)
+        assert [end - start for start, end in ended] == pytest.approx([LEASE_S] * (count - 1), abs=5)
+
+
+def test_unrecorded_renewals_before_a_crash_make_no_gap(pair):
+    def renew():
+        for _ in range(5):
+            pair.run_for(25)
+            assert pair.renew_by_unicast([1], 0)
+
+    renew()
+    pair.crash((0, 1), 5)
+    renew()
+    assert pair.boot(1)
+    pair.run_for(5)
+    assert [len(pair.periods(number)) for number in (0, 1)] == [1, 1]
+
+
+@pytest.mark.parametrize("stopped", [0, 1])
+def test_the_restart_of_a_partner_is_no_sign_of_the_device(pair, stopped):
+    left_at = pair.now
+    pair.stop(stopped)
+    pair.crash((stopped,), 20)
+    pair.run_for(20)
+    assert max(entry.past.at for entries in pair.entries for entry in entries) < left_at

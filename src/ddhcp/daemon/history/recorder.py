@@ -14,6 +14,7 @@ import math
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
@@ -56,6 +57,7 @@ class HistoryRecorder:
         self.retention_s = 0
         self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()  # holder and time of the last write
         self._last_ends: dict[Address, float] = {}  # as stored before the start, by the node's clock
+        self._started_at = 0.0
         self._prune_at = math.inf
         self._predating = LeaseScan(node)  # of the leases that were running when the history was turned on
 
@@ -64,6 +66,7 @@ class HistoryRecorder:
 
         ``stored``: the leases as the store had them, before the node allowed for renewals that were not written.
         """
+        self._started_at = now
         if retention_s:
             self._last_ends = {row.address: row.expires_at for row in stored if row.state == "leased"}
         if has_history:
@@ -114,20 +117,38 @@ class HistoryRecorder:
         """Add the history of the leases in a batch of store rows to that batch."""
         if self.retention_s:
             leases = [row.lease for row in rows if isinstance(row, SaveLease)]
-            rows += filter(None, map(self._of_row, leases))
+            for lease in leases:
+                rows += self._of_row(lease)
 
-    def _of_row(self, lease: StoredLease) -> SavePast | None:
-        """Return the entry for a row that the node stores, if the row shows a running grant or an end.
+    def _of_row(self, lease: StoredLease) -> list[SavePast]:
+        """Return the entries for a row that the node stores, if the row shows a running grant or an end.
 
         A lease is also stored as running at its expiry, and after a crash for as long as it might have been renewed.
         """
         if lease.state == "leased":
             ends_at = self._node.inspect.granted_until(lease.address)
             if ends_at is None or min(ends_at, lease.expires_at) <= self._clock():
-                return None
+                return []
+            heard_at = self._node.inspect.sighting(lease.address).heard_at
+            age_s = 0.0 if heard_at is None else self._clock() - heard_at  # a partner's restart stores old grants again
+            return [*self._end_in_outage(lease.address), self._of_lease(lease, age_s)]
         entry = self._of_lease(lease)
         self._last_ends.pop(lease.address, None)
-        return entry
+        return [entry]
+
+    def _end_in_outage(self, address: Address) -> list[SavePast]:
+        """At the first grant of an address since the start, return the end of a lease that ran out before.
+
+        A stored end omits most renewals. So it counts only if the client has started over, within a lease time.
+        """
+        ended_at = self._last_ends.pop(address, math.inf)
+        lease = self._node.inspect.record(address) if ended_at < self._clock() else None
+        if lease is None or self._clock() > self._started_at + lease.term_s:
+            return []
+        decisions = self._node.decisions.of(lease.chaddr)
+        if not any(each.message == "DISCOVER" or each.reason == "other-server-chosen" for each in decisions):
+            return []
+        return [self._of_lease(replace(lease, state="expired", expires_at=ended_at))]
 
     def _overdue_s(self, address: Address) -> float:
         """Return how long ago the last known grant of an address ran out; 0 if it still runs, or none is known."""
@@ -154,6 +175,8 @@ class HistoryRecorder:
         written_for, written_at = self._written.get(address, (b"", 0.0))
         if written_for == mac and 0 <= at - written_at < WRITE_INTERVAL_S:  # negative after a step of the clock
             return
+        for end in self._end_in_outage(address):
+            self._save(end)
         sweep(self._written, lambda _, written: at >= written[1] + WRITE_INTERVAL_S)
         remember(self._written, address, (mac, at), MAX_CACHED_WRITES)
         # This node sees the end of its own leases. For another node's lease, it can only estimate the end.
@@ -181,8 +204,8 @@ class HistoryRecorder:
         """Estimate a lease's end. Its client may renew for ``WRITE_INTERVAL_S`` without a further entry."""
         return at + self._node.subnets.lease_time_at(address) + WRITE_INTERVAL_S
 
-    def _of_lease(self, lease: StoredLease) -> SavePast:
-        """Return the entry for a stored lease: its end if it is not running, and else that its client has it now."""
+    def _of_lease(self, lease: StoredLease, age_s: float = 0.0) -> SavePast:
+        """Return the entry for a stored lease: its end if it is not running, and else its grant ``age_s`` ago."""
         at = time.time()
         mac = lease.chaddr[:ETHERNET_SIZE]
         inspect = self._node.inspect
@@ -202,7 +225,7 @@ class HistoryRecorder:
         until = None if is_own else at + max(1.0, left_s)  # later than ``at``, or the entry would record the end
         server = inspect.place(lease.address) or lease.allocator  # ``place``: another node at which the client renewed
         past = StoredPast(
-            lease.address, mac, at, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
+            lease.address, mac, at - age_s, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
             port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",
         )  # fmt: skip
         return _appending(past)
