@@ -16,6 +16,7 @@ import pytest
 
 from ddhcp.core import Node
 from ddhcp.daemon import start
+from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.health import lacking_subnets
 from ddhcp.daemon.links.interfaces import get_interface
 from ddhcp.daemon.logs.event_log import EventLog
@@ -343,3 +344,22 @@ def test_explain_promises_no_reserved_address_that_is_left_behind(server, addres
     server.edit(*MOVE)
     server.readdress(*addresses)
     assert "in no subnet" in str(server.ask("explain", subject=PRINTER)["because"])
+
+
+def test_explain_finds_a_reservation_that_is_left_behind_and_speaks_only_for_this_server(server):
+    server.edit(f'mac = "{CAMERA}"', f'mac = "{CAMERA}"\nname = "Front door"')
+    server.ask("config-merge", toml='reservation = [{ client-id = "01:02:03", address = "192.168.1.23", name = "x" }]')
+    server.edit(*MOVE)
+    server.readdress("10.10.0.2/22")
+    for subject, last in ((PRINTER, 21), ("Printer", 21), ("front door", 22)):
+        said = str(server.ask("explain", subject=subject)["because"])
+        assert f"reserves 192.168.1.{last} for it, but that is not in force on this server" in said
+    with pytest.raises(RequestError, match="nor a known name"):  # it has no MAC address to explain
+        server.ask("explain", subject="x")
+
+
+def test_the_review_reads_the_text_of_an_option_without_a_known_type(make_server):
+    options = 'options = { 43 = "text:192.168.1.12", 224 = "text:http://192.168.1.14/x" }'
+    server = make_server(shared=f'subnet = [{{ network = "192.168.1.0/24" }}]\n{options}')
+    named = left_behind(server.edit(*MOVE))[1].split(", ")
+    assert [each.split()[-1] for each in named] == ["192.168.1.12", "192.168.1.14"]

@@ -14,7 +14,7 @@ from ..console.phrases import MAX_NAMED, counted, listed
 from ..core.address_set import AddressSet
 from ..core.policy import Network, Policy
 from ..core.pool import dotted
-from ..dhcp import format_option, option_name
+from ..dhcp import option_name, option_text
 from ..settings import dhcp, schema
 from ..settings.addresses import read_ipv4
 from ..settings.labels import LABELS
@@ -84,7 +84,7 @@ def _addresses_in(name: str, value: object, left: AddressSet) -> Iterator[str]:
     """Name each address of ``left`` in one value, also inside a text such as a URL."""
     if name == dhcp.OWN_OPTIONS.name and isinstance(value, Mapping):
         for code in sorted(value):
-            yield from _addresses_in(option_name(code), format_option(code, value[code]), left)
+            yield from _addresses_in(option_name(code), option_text(code, value[code]), left)
     elif isinstance(value, tuple):
         for item in value:
             yield from _addresses_in(name, item, left)

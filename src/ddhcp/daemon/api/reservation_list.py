@@ -214,9 +214,15 @@ class ReservationList:
         wanted = name.strip()
         local_labels = self._manager.effective.local[LABELS]
         labelled_here = [mac for mac, label in local_labels.items() if is_called(name, label)]
-        named = labelled_here or labels.called(self._manager.shared, wanted)
+        named = labelled_here or labels.called(self._manager.shared, wanted) or self._inactive_called(wanted)
         chaddrs = [mac.ljust(CHADDR_SIZE, b"\0") for mac in named] or self._unserved_called(wanted)
         return only_device(name, dict.fromkeys(chaddrs), mac_text, RequestError)
+
+    def _inactive_called(self, name: str) -> list[bytes]:
+        """Return the first MAC address of each inactive reservation with this label or host name."""
+        values = self._manager.shared.values
+        hosts = (whole(key, values) for key in self._manager.inactive() if is_listed(key, values))
+        return [host["mac"][0] for host in hosts if is_called(name, host.get(dhcp.NAME.name), host.get("hostname"))]
 
     def _unserved_called(self, name: str) -> list[bytes]:
         """Return the chaddr of each IPv4 client that has sent this host name, and got no lease."""
@@ -231,7 +237,9 @@ class ReservationList:
         key = RESERVATION + mac.hex(":")
         if reason := self._manager.inactive().get(key):
             what = reserved_address(key, self._manager.shared.values.get(key)) or "a name"
-            return [f"Other servers reserve {what} for it, and this one does not: {reason}."]
+            return [
+                f"The shared configuration reserves {what} for it, but that is not in force on this server: {reason}."
+            ]
         host = next(iter(node.config.policy.hosts.with_mac(mac)), None)
         if host is None or host.address is None:
             return []
