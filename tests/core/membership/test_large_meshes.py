@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
-from ddhcp.core.membership import address_usage
+from ddhcp.core.membership.address_usage import QUIET_GAP_S
 from ddhcp.core.membership.discovery import FEW_PEERS
 from ddhcp.core.policy import AddressRange, Policy
 from ddhcp.swarm import Hello, Subnets
@@ -75,8 +75,8 @@ def test_only_a_small_mesh_repeats_its_counts_for_each_node_that_returns(nodes, 
     ("peers", "lease_s", "guests", "gap_s"),
     [
         (FEW_PEERS, 1800, 1, FEW_PEERS),
-        (FEW_PEERS + 1, 300, 1, 100),
-        (FEW_PEERS + 1, 7200, 1, address_usage.MAX_QUIET_GAP_S),
+        (FEW_PEERS + 1, 180, 1, 60),
+        (FEW_PEERS + 1, 7200, 1, (FEW_PEERS + 1) * QUIET_GAP_S),
         (FEW_PEERS + 1, 1800, 5, FEW_PEERS + 1),
     ],
     ids=["small mesh", "short leases", "long leases", "a rush"],
@@ -86,7 +86,7 @@ def test_a_large_mesh_gathers_the_changes_of_a_count_until_it_needs_a_block(peer
     mesh.arrive(0, gap_s=0)
 
     def next_report_at():
-        for _ in range(700):
+        for _ in range(200):
             mesh.live(1)
             for packet in mesh.take_packets():
                 if packet.sender == 0 and isinstance(packet.message, Subnets) and packet.message.usage:
@@ -96,3 +96,12 @@ def test_a_large_mesh_gathers_the_changes_of_a_count_until_it_needs_a_block(peer
     first_at = next_report_at()
     mesh.arrive(*[0] * guests, gap_s=0)
     assert next_report_at() - first_at == pytest.approx(gap_s, abs=1)
+
+
+def test_a_town_gathers_them_for_ten_minutes_at_most():
+    mesh = VirtualMesh(1, replace(MESH, lease_time_s=7200))
+    node = mesh.nodes[0]
+    for number in range(1, 301):
+        node._peers.note_missing(number.to_bytes(16, "big"), bytes(8), mesh.now + 9000, mesh.now)
+    node._components.usage.run(mesh.now)  # reports the first block
+    assert node._components.usage._quiet_gap_s() == 600

@@ -29,7 +29,8 @@ from .discovery import FEW_PEERS
 
 FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is free
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
-MAX_QUIET_GAP_S: Final = 600.0  # the same in a large mesh, while the node gains and loses no block
+QUIET_GAP_S: Final = 6.0  # the same in a large mesh, while the node gains and loses no block
+MAX_QUIET_GAP_S: Final = 600.0  # for all peers together
 QUIET_GAPS_PER_LEASE: Final = 3  # so the counts lag less than a lease outlasts its device
 FULL_REPORT_GAPS: Final = 10  # unchanged counts are repeated, in case of loss, after so many gaps
 FULL_REPORT_S: Final = 3600.0  # but no sooner than this
@@ -210,7 +211,8 @@ class AddressUsage(Component):
         """
         if len(self._peers) <= FEW_PEERS or self._report_moves_at < math.inf:
             return 0.0
-        return min(MAX_QUIET_GAP_S, self._context.longest_lease_s / QUIET_GAPS_PER_LEASE)
+        longest_s = min(MAX_QUIET_GAP_S, self._context.longest_lease_s / QUIET_GAPS_PER_LEASE)
+        return min(longest_s, QUIET_GAP_S * len(self._peers))
 
     def run(self, now: float) -> None:
         """Schedule a report if this node has gained or lost a block, and send a report that is due."""
