@@ -220,7 +220,8 @@ new, and so keeps no address for an absent device.
 _PROJECTION_SECTION = """\
 ## A projection to 1,000 nodes
 
-No run of that size has finished; `python -m ddhcp.sim.evaluate --only town` makes one. Renewals are scaled from the
+No run of that size has finished: its boot alone takes over 50 minutes of CPU time, and 4 GB.
+`python -m ddhcp.sim.evaluate --only town` makes one. Renewals are scaled from the
 largest mesh of the single events. A reboot's cost goes on growing as from the smallest to the largest. New devices,
 roaming and faults are not included.
 
