@@ -28,7 +28,7 @@ def section(first):
     found.suspects = ((b"s" * 16, 8), (b"t" * 16, 9))
     record = AddressRecord(first + 3, 9, NODE)
     record.state, record.flags, record.remaining_s, record.term_s, record.age_s, record.granted_ago_ms = range(1, 7)
-    record.stamp = 7
+    record.stamp, record.shortened_s, record.shortened_ago_ms = 7, 8, 9
     record.fqdn_flags, record.chaddr, record.identity, record.hostname, record.relay_info = 1, NODE, b"id", b"h", b"r"
     found.records.append(record)
     return found
@@ -82,11 +82,27 @@ def test_missing_surplus_and_excessive_high_halves_are_refused():
 def test_suspects_follow_all_that_older_versions_read_and_have_a_limit():
     full, plain = section(IPV4), section(IPV4)
     plain.suspects = ()
+    full.records[0].shortened_s = plain.records[0].shortened_s = 0
     assert write_block_section(full).startswith(write_block_section(plain))
     assert len(write_block_section(full)) - len(write_block_section(plain)) == full.head_size() - plain.head_size()
     assert read_block_section(write_block_section(full)[:-1]).suspects == full.suspects[:1]
     full.suspects *= MAX_MEMBERS
     assert len(read_block_section(write_block_section(full)).suspects) == MAX_MEMBERS - 1
+
+
+def test_a_shortened_lease_follows_the_suspects_and_names_its_record():
+    full, plain = section(IPV4), section(IPV4)
+    plain.records[0].shortened_s = plain.records[0].shortened_ago_ms = 0
+    data, head = write_block_section(full), write_block_section(plain)
+    assert data.startswith(head)
+    assert len(data) - len(head) == full.records[0].size() - plain.records[0].size()
+    unknown_kind = b"\3" + bytes(40)
+    assert read_block_section(data + unknown_kind) == full
+    assert read_block_section(data[:-1]) == read_block_section(head + unknown_kind) == plain
+    with pytest.raises(s.DecodeError):
+        read_block_section(head + b"\2\1" + bytes(8))
+    full.records[:0] = plain.records
+    assert read_block_section(write_block_section(full)) == full
 
 
 @pytest.mark.parametrize("suspects", [0, 2])

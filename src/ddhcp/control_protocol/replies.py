@@ -501,7 +501,7 @@ Released = Released4 | Released6
 
 class Period(TypedDict):
     began_at: Annotated[int, "Unix time"]
-    heard_at: Annotated[int, "Unix time of the last persisted renewal"]
+    heard_at: Annotated[int, "Unix time of the last persisted renewal, or of the end once that is recorded"]
     ended_at: Annotated[int | None, "Unix time; null if no end was recorded"]
     node: Annotated[str | None, "Node that served the client"]
     hostname: Annotated[str | None, "The client's host name"]

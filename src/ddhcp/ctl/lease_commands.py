@@ -20,11 +20,6 @@ from .streaming import show_rows
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-_STORED_ENDS = (
-    'ddhcpctl: "expires" is how long this server holds the address. If the lease time was shortened, a lease from '
-    "another server may end sooner; `ddhcpctl leases` asks that server"
-)
-
 
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
     """Print human-readable output unless ``--json`` is given."""
@@ -163,25 +158,10 @@ def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
         if table_rows or not rows6:
             show(options, lambda: views.leases(table_rows, _is_search(options)))
 
-    may_end_sooner = any(map(_may_end_sooner, rows6))
-
-    def noted(row: Printed) -> Printed:
-        nonlocal may_end_sooner
-        may_end_sooner |= _may_end_sooner(row)
-        return row
-
-    shown = show_rows(map(noted, rows), table, views.LEASE_COLUMNS, views.lease_cells)
+    shown = show_rows(rows, table, views.LEASE_COLUMNS, views.lease_cells)
     _show_ipv6(options, rows6, is_below=bool(shown))
     warn_limit(options, max(shown, len(rows6)))
-    if may_end_sooner and sys.stderr.isatty():
-        print(_STORED_ENDS, file=sys.stderr)
     return None
-
-
-def _may_end_sooner(row: Printed) -> bool:
-    """Return whether another server may have shortened a lease. Replication then still carries the former end."""
-    is_of_other_server = bool(row.get("at") or row.get("lessor"))
-    return is_of_other_server and row["state"] == "leased" and "held_s" not in row
 
 
 def _by_address(daemon: Daemon, limit: int | None, **filters: object) -> Iterator[Printed]:

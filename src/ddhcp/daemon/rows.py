@@ -122,12 +122,12 @@ def lease_row(
     seen: Sighting | None,
     owner: NodeIdentity,
     inspect: Inspection,
-    reported_end: float | None = None,
+    shortened_end: float | None = None,
 ) -> replies.AnyLease:
     """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
 
     ``seen`` says at which node the client was last heard, and ``owner`` is the peer that owns the lease's block.
-    ``reported_end``: the end of the lease by a peer that has shortened it.
+    ``shortened_end``: the end of the client's lease, if its address is held for longer.
 
     In the row, ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's
     owner, None for this node. ``node``: name or address of the node that has served the client for ``there_s``
@@ -151,9 +151,9 @@ def lease_row(
         "heard_ago_s": _ago(seen.heard_at, now) if seen is not None else None,
         "reserved": inspect.is_for_a_host(lease.address),
     }
-    if ends_at := reported_end or inspect.shortened_end(lease):
+    if shortened_end is not None:
         fields["held_s"] = fields["expires_in_s"]
-        fields["expires_in_s"] = math.ceil(ends_at - now)
+        fields["expires_in_s"] = math.ceil(shortened_end - now)
     # A "kept" address was left by its device, but a missing partner may still renew it. If that device is a former
     # reserved host, its identifier in the record is made up, and is not shown.
     if lease.address >= FIRST_SLOT:

@@ -52,13 +52,18 @@ HAS_OWN_GRANTS: Final = 128  # the sender still has every lease that it granted 
 SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")
 _SECTION: Final = struct.Struct("!II16sBHHHIBB")
 _MEMBER: Final = struct.Struct("!16sIBI")
-_SUSPECT: Final = struct.Struct("!16sI")
+_SUSPECT: Final = struct.Struct("!B16sI")
+_SHORTENED: Final = struct.Struct("!BBII")
 _RECORD: Final = struct.Struct("!II16sBBIIIIh16sHBB")
 _SECTION_SIZE: Final[int] = _SECTION.size
 _MEMBER_SIZE: Final[int] = _MEMBER.size
 _SUSPECT_SIZE: Final[int] = _SUSPECT.size
+_SHORTENED_SIZE: Final[int] = _SHORTENED.size
 _RECORD_SIZE: Final[int] = _RECORD.size
 _STAMP_SIZE: Final = 4
+# The first byte of each entry in a section's tail.
+_IS_SUSPECT: Final = 1
+_IS_SHORTENED: Final = 2
 _FIELD_HEAD_SIZE: Final = 3
 _LAST_MEMBER_STATE: Final = 2  # joining, active, down
 _NO_CHADDR: Final = bytes(16)
@@ -80,6 +85,9 @@ class AddressRecord:
     ``remaining_s``: until the binding ends. ``term_s``: the client's full lease time. ``age_s``: since the binding
     began, 0 if unknown. ``granted_ago_ms``: the sender has not granted it for at least this long. ``identity`` is empty
     if no client is known. For the other fields see :class:`ddhcp.core.records.StoredLease`.
+
+    ``shortened_s``, ``shortened_ago_ms``: the length and age of the last ACK, if its lease ends before the binding
+    does; else 0. They need a stamp in every record of the section.
     """
 
     address: Address
@@ -97,6 +105,8 @@ class AddressRecord:
     hostname: bytes
     relay_info: bytes
     stamp: int
+    shortened_s: int
+    shortened_ago_ms: int
 
     def __init__(self, address: Address, generation: int, allocator: NodeIdentity) -> None:
         self.address = address
@@ -106,12 +116,15 @@ class AddressRecord:
         self.flags = self.remaining_s = self.term_s = self.age_s = self.granted_ago_ms = 0
         self.fqdn_flags = -1
         self.stamp = NO_STAMP
+        self.shortened_s = self.shortened_ago_ms = 0
         self.chaddr = _NO_CHADDR
         self.identity = self.hostname = self.relay_info = b""
 
     def size(self) -> int:
         """Return the lease record's encoded size in bytes."""
         fixed_size = _RECORD_SIZE if self.stamp == NO_STAMP else _RECORD_SIZE + _STAMP_SIZE
+        if self.shortened_s:
+            fixed_size += _SHORTENED_SIZE
         return fixed_size + len(self.identity) + len(self.hostname) + len(self.relay_info)
 
 
@@ -227,7 +240,10 @@ def write_block_section(section: BlockSection) -> bytes:
         if record.stamp != NO_STAMP:
             parts.append(record.stamp.to_bytes(_STAMP_SIZE, "big"))
     for suspect in section.suspects:
-        parts.append(_SUSPECT.pack(*suspect))
+        parts.append(_SUSPECT.pack(_IS_SUSPECT, *suspect))
+    for number, record in enumerate(section.records):
+        if record.shortened_s:
+            parts.append(_SHORTENED.pack(_IS_SHORTENED, number, record.shortened_s, record.shortened_ago_ms))
     return b"".join(parts)
 
 
@@ -251,11 +267,24 @@ def read_block_section(value: bytes) -> BlockSection:
         for record in section.records:
             record.stamp = int.from_bytes(value[position : position + _STAMP_SIZE], "big")
             position += _STAMP_SIZE
-        for _ in range(min(MAX_MEMBERS - member_count, (len(value) - position) // _SUSPECT_SIZE)):
-            node, age_s = _SUSPECT.unpack_from(value, position)
-            section.suspects = (*section.suspects, (node, age_s))
-            position += _SUSPECT_SIZE
+        _read_tail(section, value, position)
     return section
+
+
+def _read_tail(section: BlockSection, value: bytes, position: int) -> None:
+    """Read the entries after the stamps, up to one that is cut short or of a later version's kind."""
+    while position + _SUSPECT_SIZE <= len(value) and value[position] == _IS_SUSPECT:
+        _, node, age_s = _SUSPECT.unpack_from(value, position)
+        if len(section.members) + len(section.suspects) < MAX_MEMBERS:
+            section.suspects = (*section.suspects, (node, age_s))
+        position += _SUSPECT_SIZE
+    while position + _SHORTENED_SIZE <= len(value) and value[position] == _IS_SHORTENED:
+        _, number, seconds, ago_ms = _SHORTENED.unpack_from(value, position)
+        if number >= len(section.records):
+            raise DecodeError("extension-malformed")
+        section.records[number].shortened_s = seconds
+        section.records[number].shortened_ago_ms = ago_ms
+        position += _SHORTENED_SIZE
 
 
 def _read_record(value: bytes, position: int) -> AddressRecord:

@@ -99,6 +99,8 @@ def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
         record.hostname = original.hostname
         record.relay_info = original.relay_info
         record.stamp = original.stamp
+        record.shortened_s = original.shortened_s
+        record.shortened_ago_ms = original.shortened_ago_ms
         copy.records.append(record)
     return copy
 

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import io
 import json
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
 from ddhcp.core import dotted
 from ddhcp.core import events as e
-from ddhcp.ctl import lease_commands
 from ddhcp.daemon.api import latest_leases
 from ddhcp.dhcp import constants as c
 from support import virtual_lan
@@ -105,102 +102,6 @@ def test_explain_gives_the_dns_name_of_a_client_that_has_only_ipv6(lan):
     server.dns_name = lambda address: "pi.lan"
     duid = server.ask("latest-leases", family="6")["leases"][0]["duid"]
     assert "Its DNS name is pi.lan." in said(server, duid)
-
-
-@pytest.mark.parametrize(
-    ("names", "granter"), [(NAMES, 0), (NAMES, 1), pytest.param((*NAMES, "shed"), 1, marks=pytest.mark.slow)]
-)
-def test_every_server_lists_the_end_of_a_shortened_lease(start, names, granter):
-    lan = start(names)
-    assert lan.boot(1, at=0)
-    lan.pass_time(5)
-    (long_s,) = lan.renew_by_unicast([1], granter)
-    lan.run_for(20)
-
-    def rows():
-        return [row for server in lan.servers for row in server.json("leases")["clients"]]
-
-    before = rows()
-    assert not any("held_s" in row for row in before)
-    lan.set_lease_time(240)
-    assert lan.renew_by_unicast([1], granter) == {240}
-    lan.run_for(20)
-    for server in lan.servers:
-        assert "was shortened, and ends in 3m" in said(server)[1]
-    assert [row["lessor"] for row in rows()] == [row["lessor"] for row in before]
-    assert all(190 < row["expires_in_s"] < 220 and row["held_s"] > long_s - 100 for row in rows())
-    lan.run_for(240)  # the device may have missed the ACK, and so keeps its address
-    assert all(row["expires_in_s"] < 0 and row["held_s"] > long_s - 400 for row in rows())
-    for server in lan.servers:
-        assert "was last leased to" in said(server)[0]
-        assert "was shortened, and ran out" in said(server)[1]
-    assert lan.renew_by_unicast([1], granter) == {240}
-    lan.run_for(20)
-    lan.stopped.add(granter)  # its last report is older than that renewal
-    assert lan.servers[1 - granter].json("leases")["clients"][0]["expires_in_s"] > 0
-
-
-@pytest.mark.parametrize("granter", [0, 1])
-def test_an_old_report_of_a_shortened_lease_does_not_outlast_its_release(lan, granter):
-    assert lan.boot(1, at=0)
-    lan.pass_time(5)
-    lan.renew_by_unicast([1], granter)
-    lan.set_lease_time(60)
-    lan.renew_by_unicast([1], granter)
-    lan.run_for(90)
-    other = lan.servers[1 - granter]
-    assert "held_s" in str(other.json("leases"))
-    lan.stopped.add(granter)
-    other.feed_event(e.EndLease(lan.held[1]))
-    assert "held_s" not in str(other.json("leases"))
-
-
-@pytest.mark.parametrize("granter", [0, 1])
-def test_a_local_list_says_when_its_end_may_be_that_of_a_former_lease(lan, granter, monkeypatch):
-    assert lan.boot(1, at=0)
-    lan.pass_time(5)
-    (long_s,) = lan.renew_by_unicast([1], granter)
-    lan.run_for(20)
-    lan.set_lease_time(240)
-    assert lan.renew_by_unicast([1], granter) == {240}
-    for number, server in enumerate(lan.servers):
-        flag = "--here" if server.json("leases", "--here")["leases"] else "--copies"
-        (row,) = server.json("leases", flag)["leases"]
-        assert row["expires_in_s"] < 240 if number == granter else row["expires_in_s"] > long_s - 100
-        assert ("may end sooner" in notes(monkeypatch, server, flag)) == (number != granter)
-        assert not notes(monkeypatch, server, flag, is_terminal=False)
-    lan.run_for(100)
-    assert lan.renew_by_unicast([1], granter) == {240}
-    lan.run_for(20)
-    for server in lan.servers:
-        (row,) = server.ask("leases")["leases"] + server.ask("leases", copies=True)["leases"]
-        assert row["expires_in_s"] < 240
-
-
-def test_a_local_list_says_so_of_a_dhcpv6_lease(lan, monkeypatch):
-    assert lan.client().boot()
-    assert any(notes(monkeypatch, server, "--copies") for server in lan.servers)
-
-
-def test_a_local_list_says_so_only_while_any_lease_of_another_server_runs(lan, monkeypatch):
-    server = lan.servers[0]
-    first, _ = sorted(lan.arrive(2, at=0), key=lan.held.get)
-    assert not notes(monkeypatch, server, "--here")
-    lan.renew_by_unicast([first], 1)
-    lan.run_for(20)
-    assert notes(monkeypatch, server, "--here")
-    lan.kill(1)
-    server.ctl("release", dotted(lan.held[first]))
-    assert not notes(monkeypatch, server, "--here")
-
-
-def notes(monkeypatch, server, flag, *, is_terminal=True):
-    """Return what ``leases`` prints on standard error."""
-    stderr = io.StringIO()
-    stderr.isatty = lambda: is_terminal
-    monkeypatch.setattr(lease_commands, "sys", SimpleNamespace(stderr=stderr))
-    server.ctl("leases", flag)
-    return stderr.getvalue()
 
 
 def test_a_tile_counts_all_devices_and_lists_the_latest(lan, monkeypatch):

@@ -32,10 +32,10 @@ from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.failover_times import margin_s
 from ..state.internal_events import AddressesFree
-from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
+from ..state.lease import DECLINED, KEPT, LEASED, ROUNDING_S, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
-from .grant_order import ROUNDING_S, GrantOrder, Order
+from .grant_order import GrantOrder, Order
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 
 

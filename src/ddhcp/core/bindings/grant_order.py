@@ -29,10 +29,9 @@ from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..state.blocks import DRIFT
 from ..state.component import Component, State
-from ..state.lease import MAX_UINT32, SELF, Lease
+from ..state.lease import MAX_UINT32, ROUNDING_S, SELF, Lease
 from ..state.terms import with_margin_s
 
-ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 PAUSE_AFTER_DECLINE_S: Final = 10.0  # before the client asks again (RFC 2131 3.1)
 MAX_STAMPS: Final = 8  # of other members, for each lease; the oldest is forgotten, which loses only a proof
 _TAG_SIZE: Final = 4  # the checksum at the beginning of an entry

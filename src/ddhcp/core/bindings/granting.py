@@ -152,6 +152,7 @@ class Granting(Component):
         lease = self._leases.bind(address, key, client.chaddr, LEASED, length.ends_at(now))
         lease.renewed_at = lease.granted_at = now
         lease.acked_s = length.seconds
+        lease.note_ack(now, length.seconds)
         if lease.is_pending != length.is_pending:
             lease.is_pending = length.is_pending
             lease.mark_unsaved()  # or a restart would shorten the lease again
@@ -202,7 +203,8 @@ class Granting(Component):
         partners = self._peers.partners
         is_move_urgent = has_moved and (not partners or any(map(plan_differs, partners.values())))
         is_stamp_urgent = may_follow_release and place == SELF
-        if is_changed or lease.is_pending or is_move_urgent or is_stamp_urgent:
+        is_shortened = lease.shortened_end() is not None  # or the replicas would show the former end meanwhile
+        if is_changed or lease.is_pending or is_move_urgent or is_stamp_urgent or is_shortened:
             self._publisher.send(address, now)
         else:
             self._publisher.send_renewal(lease, now)  # later, in a batch

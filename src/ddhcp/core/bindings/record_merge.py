@@ -22,11 +22,10 @@ from ..ipv6.binding import read_relay_field
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
-from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, UNIDENTIFIED, Lease, LeaseState
+from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, ROUNDING_S, SELF, UNIDENTIFIED, Lease, LeaseState
 from ..state.relation import relation
 from .expiry_agreement import ExpiryAgreement
 from .grant_order import (
-    ROUNDING_S,
     GrantOrder,
     Order,
     expires_by_senders_grant,
@@ -38,6 +37,15 @@ from .record_publisher import LATEST_RENEWAL_S, REAFFIRM, REASSIGN, Publisher
 # Prefixes for the order of concurrent records. Both sort above a node's address, which stands for a free record.
 _BOUND: Final = b"\xff\0"
 _DECLINED: Final = b"\xff\1"
+
+
+def _copy_ack(lease: Lease, record: AddressRecord, now: float) -> None:
+    """Note the ACK that a record tells of: a shortened one by any member, or else the sender's latest."""
+    if record.shortened_s:
+        lease.note_ack(now - record.shortened_ago_ms / 1000, record.shortened_s)
+    elif record.flags & wire.HAS_GRANTED:
+        age_s = record.granted_ago_ms / 1000
+        lease.note_ack(now - age_s, int(age_s) + record.remaining_s)
 
 
 class RecordMerger(Component):
@@ -243,6 +251,7 @@ class RecordMerger(Component):
             lease.place = sender
             lease.placed_at = LONG_AGO
         self._copy_details(lease, record, sender, now)
+        _copy_ack(lease, record, now)
         if state is LEASED:
             lease.cover(record.remaining_s, self._slack_s(record))
         elif state is DECLINED:
@@ -259,6 +268,7 @@ class RecordMerger(Component):
             return
         if not was_running:
             self._agreement.on_client_returned(lease, expires_at, now)
+        _copy_ack(lease, record, now)
         has_new_stamp = lease.state is not DECLINED and self._order.learn(lease, record, sender)
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         is_expiry_known = expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant

@@ -418,19 +418,14 @@ class Inspection(Component):
         lease = self._leases.at(address)
         if lease is None or lease.renewed_at == LONG_AGO:
             return None
-        return lease.renewed_at + lease.term_s
+        return lease.shortened_end() or lease.renewed_at + lease.term_s
 
     def shortened_end(self, lease: StoredLease) -> float | None:
-        """Return the end of a running lease by this node's last ACK, if the table records a later one.
-
-        The table keeps the end of a former, longer lease, because the client may have missed that ACK. So the
-        result may lie in the past.
-        """
+        """Return the end of a running lease by its last ACK, if the address is held for longer. It may be past."""
         own = self._leases.at(lease.address)
-        if own is None or own.identity != lease.identity or own.state is not LEASED or own.renewed_at > own.granted_at:
+        if own is None or own.identity != lease.identity or lease.state != LEASED.value:
             return None
-        ends_at = own.granted_at + own.acked_s
-        return ends_at if own.acked_s and ends_at < own.expires_at - 1 else None
+        return own.shortened_end()
 
     def copied_from(self, address: Address) -> NodeIdentity:
         """Return the node that announces the block of a replicated address, b"" if there is none."""
@@ -456,30 +451,28 @@ class Inspection(Component):
 
     def leases(
         self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None = None, *, copies: bool = False,
-        ipv6: bool = False, last: int = MAX_SLOT,
+        ipv6: bool = False,
     ) -> tuple[list[StoredLease], int | None]:  # fmt: skip
         """Return up to ``limit`` bindings that match ``wanted`` from address ``first`` on, and the next address.
 
         The next address is None after the last page. ``copies`` lists the replicated blocks instead of the own ones.
         ``ipv6`` lists the slots instead of the IPv4 addresses, and the registered addresses as own ones.
-        The list ends with the block of the address ``last``.
         """
-        page = self._page(first, last, limit, wanted, copies=copies, ipv6=ipv6)
+        page = self._page(first, limit, wanted, copies=copies, ipv6=ipv6)
         return self.slots.with_registrations(page, first, limit, wanted) if ipv6 and not copies else page
 
     def _page(
-        self, first: int, last: int, limit: int, wanted: Callable[[StoredLease], bool] | None, *, copies: bool,
-        ipv6: bool,
-    ) -> tuple[list[StoredLease], int | None]:  # fmt: skip
+        self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None, *, copies: bool, ipv6: bool
+    ) -> tuple[list[StoredLease], int | None]:
         """Like :meth:`leases`, from the lease table alone."""
         pool = self._context.pool
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
         if claiming := self._leased_before_claim():  # these are stored as replicas, but listed as own blocks
             blocks = blocks - claiming if copies else blocks | claiming
         if ipv6:
-            indices, following = self._by_address(blocks, max(first, LOW_HALF + 1), last)
+            indices, following = self._by_address(blocks, max(first, LOW_HALF + 1), MAX_SLOT)
         else:
-            indices, following = self._by_address(blocks, first, min(last, FIRST_SLOT - 1))
+            indices, following = self._by_address(blocks, first, FIRST_SLOT - 1)
         found: list[StoredLease] = []
         scanned = 0
         for index in indices:
@@ -503,7 +496,7 @@ class Inspection(Component):
         pool = self._context.pool
         indices: Iterable[BlockIndex] = ()
         # Indices count from the -N prefix and wrap around, so the blocks below that prefix have the highest indices.
-        for low, high in ((first, min(last, pool.prefix - 1)), (max(first, pool.prefix), last)):
+        for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), last)):
             if low <= high:
                 end = pool.index_of(Address(high)) + 1
                 found, following = in_order(blocks, pool, pool.index_of(Address(low)), end, MAX_BLOCKS_SCANNED)

@@ -280,6 +280,7 @@ class SyncReceiver(Component):
                 update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
             elif peer.address in replicas.newcomers and not replicas.has_active(peer.address):  # it is rejoining
                 update.addresses.update(dict.fromkeys(self._renewed_without(replicas, peer)))
+            update.addresses.update(dict.fromkeys(self._shortened(index)))
         if section.answers:
             if section.answers == replicas.round:
                 self._on_synchronised(replicas, peer, section.flags, now)
@@ -309,6 +310,11 @@ class SyncReceiver(Component):
             for lease in running
             if max(lease.renewed_at, lease.expires_at - lease.granted_s) > lost_at - TRANSIT_S
         ]
+
+    def _shortened(self, index: BlockIndex) -> list[Address]:
+        """Return the addresses of shortened leases. The digest does not show their ends, and a restart loses them."""
+        running = [lease for lease in self._leases.in_block(index) if lease.state is LEASED]
+        return [lease.address for lease in running if lease.shortened_end() is not None]
 
     def _on_synchronised(self, replicas: ReplicaSet, peer: Peer, flags: int, now: float) -> None:
         """Apply what a member reports at the end of the current synchronisation."""

@@ -21,6 +21,7 @@ MAX_UINT32: Final = 0xFFFFFFFF
 TAKE_OVER: Final = 1024
 UNIDENTIFIED: Final = b"\xff" * 6  # the MAC address recorded for a device that answered a ping; no client can have it
 FREE_ROW: Final = "free"  # the stored state of an address without a client
+ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 
 
 class LeaseState(enum.Enum):
@@ -64,6 +65,8 @@ class Lease:
     ``since``: when the binding began, None if unknown.
     ``renewed_at``: the last grant by any member. ``granted_at``: the last grant by this process.
     ``acked_s``: the length of that grant; 0 if the expiry has since been set in another way.
+    ``last_ack_at``, ``last_ack_s``: the latest known ACK by any member, and its length or more; 0 if none is known.
+    They are only shown to people, and are not stored.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
     ``placed_at``: when it renewed there. LONG_AGO if ``place`` is only an assumption: the store does not keep places,
     and a member's record does not name the node that has forwarded a renewal.
@@ -72,8 +75,8 @@ class Lease:
 
     __slots__ = (
         "acked_s", "address", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at", "granted_s", "held_until",
-        "hostname", "identity", "ipv6", "is_pending", "moved_at", "peer_stamps", "place", "placed_at", "relay_info",
-        "renewed_at", "scheduled_at", "since", "stamp", "state", "term_s",
+        "hostname", "identity", "ipv6", "is_pending", "last_ack_at", "last_ack_s", "moved_at", "peer_stamps", "place",
+        "placed_at", "relay_info", "renewed_at", "scheduled_at", "since", "stamp", "state", "term_s",
     )  # fmt: skip
 
     def __init__(self, address: Address, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
@@ -83,7 +86,7 @@ class Lease:
         self.state = state
         self.expires_at = expires_at
         self.hostname = b""
-        self.granted_s = self.acked_s = 0
+        self.granted_s = self.acked_s = self.last_ack_s = 0
         self.held_until = 0.0
         self.relay_info = b""
         self.ipv6: Binding6 | None = None
@@ -94,7 +97,7 @@ class Lease:
         self.stamp = 0
         self.peer_stamps = b""
         self.since: float | None = None
-        self.renewed_at = self.granted_at = self.moved_at = self.placed_at = LONG_AGO
+        self.renewed_at = self.granted_at = self.last_ack_at = self.moved_at = self.placed_at = LONG_AGO
         self.place = SELF
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 
@@ -114,6 +117,22 @@ class Lease:
         """
         is_timely = self.acked_s / 4 < now - self.granted_at < self.acked_s
         return self.granted_at + self.acked_s if is_timely else self.expires_at
+
+    def note_ack(self, at: float, seconds: int) -> None:
+        """Note an ACK by any member, unless a later one is known."""
+        if at >= self.last_ack_at - ROUNDING_S:
+            self.last_ack_at = at
+            self.last_ack_s = seconds
+
+    def shortened_end(self) -> float | None:
+        """Return the end of the last ACK's lease, if the address is held for a former, longer one. It may be past.
+
+        A full term is not shortened, even if a crash has since prolonged the record.
+        """
+        if not 0 < self.last_ack_s < self.term_s - ROUNDING_S:
+            return None
+        ends_at = self.last_ack_at + self.last_ack_s
+        return ends_at if ends_at < self.expires_at - ROUNDING_S else None
 
     def describe(self, hostname: bytes, relay_info: bytes, ipv6: Binding6 | None, fqdn_flags: int, term_s: int) -> None:
         """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""

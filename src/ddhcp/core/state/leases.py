@@ -399,6 +399,7 @@ class LeaseTable(FreeAddresses):
                 lease.ipv6 = None
                 lease.fqdn_flags = -1
                 lease.renewed_at = LONG_AGO
+                lease.last_ack_s = 0
             if not is_taken(lease.state):  # a new binding begins
                 lease.granted_at = LONG_AGO
                 lease.term_s = 0
@@ -406,6 +407,7 @@ class LeaseTable(FreeAddresses):
                 lease.peer_stamps = b""
             if lease.state is not LEASED:
                 lease.mark_unsaved()  # the stored row covers only renewals of a running lease
+                lease.last_ack_s = 0
             self._count(lease, lease.state, state)
             lease.state = state
             lease.expires_at = expires_at

@@ -24,8 +24,8 @@ from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...settings.addresses import read_mac
 from ..cluster.dispatcher import ClusterDispatcher
-from ..cluster.lease_details import lease_of
-from ..cluster.lease_query import SAME_RENEWAL_S, ReportedLease
+from ..cluster.lease_details import lease_of, shortened_end_of
+from ..cluster.lease_query import ReportedLease
 from ..cluster.messages import UNKNOWN_S
 from ..rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
 from ..runtime.deferred import Deferred, settled
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 MAX_NAMED: Final = 200  # unresponsive nodes listed by name
+SAME_RENEWAL_S: Final = 2.0  # by which rounding and transit can make two nodes date one renewal differently
 
 AnyClient = StoredLease | ReportedLease  # a lease from this node's table, or from a peer's reply
 
@@ -256,23 +257,12 @@ class ClientList:
             name = client.client.name
             owner = self._owner(client, now)
         lease = self._lease(source)
-        end = None
-        if (shortened := self._shortened_by_peer(lease.address, now)) is not None:
-            lease, end = shortened
-            owner = inspect.copied_from(lease.address)  # the peer that reports the lease need not own it
-        return lease_row(lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect, reported_end=end)
-
-    def _shortened_by_peer(self, address: Address, now: float) -> tuple[StoredLease, float] | None:
-        """Return this node's record of a lease, and the earlier end that the peer with its last renewal reports."""
-        inspect = self._node.inspect
-        lease = inspect.record(address) if inspect.place(address) else None
-        reported = None if lease is None else self._report_of(lease)
-        if lease is None or reported is None or reported.source != inspect.place(address):
-            return None
-        ends_at = reported.at + reported.client.left_s
-        if ends_at <= now and _is_later(inspect.sighting(address), _sighting(reported)):
-            return None  # the client has renewed since that report
-        return (lease, ends_at) if ends_at < lease.expires_at - SAME_RENEWAL_S else None
+        # An owner that runs a version before 0.13 does not report what this node has granted.
+        if isinstance(source, ReportedLease) and not inspect.was_last_granted_here(lease.address):
+            end = shortened_end_of(source.client, source.at)
+        else:
+            end = inspect.shortened_end(lease)
+        return lease_row(lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect, shortened_end=end)
 
     def _owner(self, client: ReportedLease, now: float) -> NodeIdentity:
         """Return the owner of a reported lease. A node also reports the leases that it renews for their owner."""

@@ -63,7 +63,11 @@ class LeaseList:
             block = inspect.block(pool.index_of(lease.address), now) if is_replica else None
             owner = block.owner_address if block is not None else NO_PEER
             last_seen = inspect.sighting(lease.address) if not is_replica else None
-            rows.append(lease_row(lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect))
+            row = lease_row(
+                lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect,
+                shortened_end=inspect.shortened_end(lease),
+            )  # fmt: skip
+            rows.append(row)
         return rows
 
     def page(

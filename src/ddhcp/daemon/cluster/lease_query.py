@@ -29,7 +29,6 @@ MAX_NODES: Final = 4096
 PAUSE_FACTOR: Final = 4  # pause between rounds, as a multiple of the last round's duration
 MIN_PAUSE_S: Final = 1.0
 QUICK_CLIENTS: Final = 2000  # up to this many clients, an edit allows a new round at once; more would slow each edit
-SAME_RENEWAL_S: Final = 2.0  # by which rounding and transit can make two nodes date one renewal differently
 RESULT_TTL_S: Final = 120.0  # without a request
 
 
@@ -271,6 +270,4 @@ class LeaseQuery:
 def _precedence(reply: ReportedLease, round_began_at: float) -> tuple[bool, bool, float]:
     """Order the reports of one address: an active lease wins, then one of this round, then the latest renewal."""
     heard_at = reply.at - reply.client.heard_s  # an unknown age is the greatest
-    if not reply.client.at:  # of two reports of one renewal, only that of its own node has the length of its ACK
-        heard_at += SAME_RENEWAL_S
     return reply.client.state == "leased", reply.at >= round_began_at, heard_at

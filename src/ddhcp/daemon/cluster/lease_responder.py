@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Final
 
 from ...control_protocol.lease_counts import ENDED_STATES
@@ -16,7 +15,7 @@ from ...core.ipv6.holder import holder_key
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...dhcp import keys
-from ...primitives.identifiers import MAX_SLOT, Address
+from ...primitives.identifiers import Address
 from ..host_names import HostNames
 from .lease_details import with_details
 from .messages import CLIENTS_BYTES, UNKNOWN_S, Client, ClientsReply, ClientsRequest, client_size
@@ -39,10 +38,9 @@ class LeaseResponder:
         space = CLIENTS_BYTES
         for lease in leases:
             client = self._client(lease, now)
-            if (ends_at := self._node.inspect.shortened_end(lease)) is not None:
-                client = replace(client, left_s=math.ceil(ends_at - now))
             if request.reads_details:
-                client = with_details(client, lease)
+                ends_at = self._node.inspect.shortened_end(lease)
+                client = with_details(client, lease, None if ends_at is None else math.ceil(ends_at - now))
             space -= client_size(client)
             if space < 0:
                 following = lease.address
@@ -54,7 +52,7 @@ class LeaseResponder:
         """Return a page of this node's own leases, and of those that it has renewed in their owner's stead.
 
         No other node could tell where the latter's clients are: the owner is silent, or the renewal was forwarded to
-        this node, and a replicated record does not say from where. Nor does a record tell of a shortened lease.
+        this node, and a replicated record does not say from where.
         """
         inspect = self._node.inspect
         ipv6 = first >= FIRST_SLOT
@@ -64,17 +62,16 @@ class LeaseResponder:
 
         own, next_own = inspect.leases(first, _PAGE_LEASES, is_wanted, ipv6=ipv6)
         silent = inspect.silent_nodes(now)
+        if not silent and not inspect.is_mesh_node:
+            return own, next_own
 
         def stands_in(lease: StoredLease) -> bool:
             if lease.state != "leased" or not inspect.was_last_granted_here(lease.address):
                 return False
-            if inspect.shortened_end(lease) is not None:
-                return True
-            was_forwarded = (inspect.is_mesh_node or bool(silent)) and bool(inspect.place(lease.address))
+            was_forwarded = bool(inspect.place(lease.address))
             return was_forwarded or inspect.copied_from(lease.address) in silent
 
-        last = next_own or MAX_SLOT
-        copies, next_copy = inspect.leases(first, _PAGE_LEASES, stands_in, copies=True, ipv6=ipv6, last=last)
+        copies, next_copy = inspect.leases(first, _PAGE_LEASES, stands_in, copies=True, ipv6=ipv6)
         following = min(filter(None, (next_own, next_copy)), default=None)
         leases = [lease for lease in (*own, *copies) if following is None or lease.address < following]
         return sorted(leases, key=lambda lease: lease.address), following

@@ -114,6 +114,7 @@ class History:
                 periods[position] = replace(periods[position], row=replace(row, ended_at=row.heard_at))
             return periods
 
+        periods = [replace(each, row=self._recorder.with_shortened_end(each.row)) for each in periods]
         checked: Deferred[list[Period]] = settled(periods)
         lasting = [(position, each.row) for position, each in enumerate(periods) if _end_of(each.row) is None]
         for position, row in lasting[:MAX_VERIFIED]:

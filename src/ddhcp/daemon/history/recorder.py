@@ -155,6 +155,19 @@ class HistoryRecorder:
         ends_at = self._node.inspect.granted_until(address) or self._last_ends.get(address, math.inf)
         return max(0.0, self._clock() - ends_at)
 
+    def with_shortened_end(self, row: HistoryRow) -> HistoryRow:
+        """Close a period whose shortened lease has run out. Its end is recorded only when the address is given up."""
+        inspect = self._node.inspect
+        at = time.time()
+        lease = inspect.record(row.address) if row.ended_at is None or row.ended_at > at else None
+        if lease is None or self._holder(lease) != row.mac:
+            return row
+        ends_at = inspect.shortened_end(lease)
+        if ends_at is None or ends_at > self._clock():
+            return row
+        ended_at = at - (self._clock() - ends_at)
+        return replace(row, heard_at=ended_at, ended_at=ended_at)
+
     def record(self, lease: StoredLease) -> None:
         """Record a binding that is not kept in the lease store, such as an address that a host has registered."""
         if self.retention_s:
@@ -207,12 +220,11 @@ class HistoryRecorder:
     def _of_lease(self, lease: StoredLease, age_s: float = 0.0) -> SavePast:
         """Return the entry for a stored lease: its end if it is not running, and else its grant ``age_s`` ago."""
         at = time.time()
-        mac = lease.chaddr[:ETHERNET_SIZE]
+        mac = self._holder(lease)
         inspect = self._node.inspect
         port = suboptions(lease.relay_info)
         if lease.address >= FIRST_SLOT:
             held = inspect.slots.binding(lease)
-            mac = holder_key(held.mac, held.address, held.length, held.duid)
             port = {_CIRCUIT_ID: held.interface_id, _REMOTE_ID: held.remote_id}
         if lease.state != "leased":
             # The lease may have ended while this node was down.
@@ -229,6 +241,13 @@ class HistoryRecorder:
             port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",
         )  # fmt: skip
         return _appending(past)
+
+    def _holder(self, lease: StoredLease) -> bytes:
+        """Return what the history has in place of the MAC address of a lease's client."""
+        if lease.address < FIRST_SLOT:
+            return lease.chaddr[:ETHERNET_SIZE]
+        held = self._node.inspect.slots.binding(lease)
+        return holder_key(held.mac, held.address, held.length, held.duid)
 
 
 def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[Address, bytes]:
