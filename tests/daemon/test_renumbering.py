@@ -235,6 +235,13 @@ def test_after_the_servers_move_the_status_names_the_rest_and_each_correction_is
     assert not {"options-left-behind", "reservations-overruled"} & server.problems().keys()
 
 
+def test_the_status_names_the_options_as_soon_as_the_server_is_in_the_new_network_too(server):
+    server.edit(*MOVE)
+    assert "options-left-behind" not in server.problems()  # nobody is served, which is the one finding
+    server.readdress("192.168.1.2/24", "10.10.0.2/22")
+    assert "routers 192.168.1.1, dns-servers 192.168.1.53." in server.problems()["options-left-behind"]["text"]
+
+
 def test_an_option_in_a_subnet_that_has_only_grown_is_not_left_behind(server):
     server.ask("config-merge", toml=GUESTS)
     server.edit("10.5.0.0/24", "10.5.0.0/23")

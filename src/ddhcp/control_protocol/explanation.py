@@ -130,8 +130,9 @@ def with_location(
     """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
     leases = [row for row in clients if row["state"] == "leased" or row["node"] is not None or row.get("lessor")]
     leases6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
-    locations = [_location(row) for row in (*leases, *leases6) if not row.get("former_host")]
-    locations += [_shortened(row) for row in (*leases, *leases6) if "held_s" in row]
+    current = [row for row in (*leases, *leases6) if row["address"] not in explained.get("former", ())]
+    locations = [_location(row) for row in current if not row.get("former_host")]
+    locations += [_shortened(row) for row in current if "held_s" in row]
     # The daemon marks the sentences that are true only if no node has a running lease for the client.
     refuted: list[str] = []
     if any(row["state"] == "leased" for row in leases):

@@ -567,6 +567,7 @@ class LocalExplanation(TypedDict):
     in_pool: NotRequired[bool]
     reserved: NotRequired[Annotated[bool, "Whether the address is never leased"]]
     decision: NotRequired[Annotated[Decision | None, "The device's last decision"]]
+    former: NotRequired[Annotated[list[str], "Addresses in a removed subnet, whose client has a later lease"]]
     if_nowhere: NotRequired[Annotated[list[str], "The sentences that a peer's lease of the device refutes"]]
     if_nowhere6: NotRequired[Annotated[list[str], "The same for DHCPv6"]]
 

@@ -56,6 +56,16 @@ def test_an_address_in_use_on_an_island_is_not_called_free(replicas):
     assert "another server may still use it" in said
 
 
+def test_a_missing_mesh_node_does_not_limit_new_clients_to_the_own_addresses():
+    mesh = VirtualMesh(2)
+    mesh.arrive(0, 1)
+    mesh.live(20)
+    mesh.split(1)
+    mesh.live(330)
+    (peer,) = Host(mesh, 0).status()["redundancy"]["peers"]
+    assert (peer["phase"], peer["meaning"]) == ("interrupted", "Stored leases are renewed.")
+
+
 def test_a_lease_that_is_kept_beyond_its_end_has_no_negative_expiry():
     lan = VirtualLan(lease_time_s=120)
     lan.arrive(1)

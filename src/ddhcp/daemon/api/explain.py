@@ -173,7 +173,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     elif is_excluded:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif known is not None:
-        because.append(_describe_ipv4_lease(inspect, known, now))
+        because.append(_describe_ipv4_lease(node, known, now))
     else:
         because += _describe_unleased(
             inspect, address, block, now, is_withheld=bool(withheld), has_host=host is not None
@@ -188,6 +188,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         "reserved": is_excluded,
         "decisions": [_decision_row(chaddr, decision, now) for chaddr, decision in decisions],
         "because": because,
+        "former": [dotted(each.address) for each in _former_leases(node, known)],
     }
 
 
@@ -234,10 +235,10 @@ def explain_client(
     denial = _denial(node, chaddr)
     if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
     if (known := known_lease(inspect, chaddr)) is not None:
-        about_lease = _describe_ipv4_lease(inspect, known, now)
+        about_leases = [_describe_ipv4_lease(node, each, now) for each in (known, *_former_leases(node, known))]
         prospect = [] if denial or known.state in ("leased", "offered") else _prospect(node, chaddr, now)
         if_nowhere += prospect
-        because = [*prospect, *reservation, about_lease, *last, *_describe_subnet(node, known.address, now)]
+        because = [*prospect, *reservation, *about_leases, *last, *_describe_subnet(node, known.address, now)]
     else:
         prospect = [] if denial else _prospect(node, chaddr, now)
         unknown = [f"This server has no lease of {mac_text(chaddr)}."]
@@ -258,6 +259,7 @@ def explain_client(
         "decisions": [_decision_row(chaddr, each, now) for each in decisions],
         "because": because,
         "if_nowhere": if_nowhere,
+        "former": [dotted(each.address) for each in _former_leases(node, known)],
     }
     return with_denial(explained, node, chaddr)
 
@@ -419,8 +421,21 @@ def _claim_time(block: BlockView) -> str:
     return "without an end" if is_endless(block.timeout_s) else f"for another {duration(block.timeout_s)}"
 
 
-def _describe_ipv4_lease(inspect: Inspection, lease: StoredLease, now: float) -> str:
-    return describe_lease(inspect, lease, dotted(lease.address), holder_text(lease), now)
+def _former_leases(node: Node, lease: StoredLease | None) -> list[StoredLease]:
+    """Return the running leases that the client of ``lease`` has left behind in a removed subnet, for a later one."""
+    latest_first = node.inspect.running_with(lease.chaddr) if lease is not None else []
+    return [each for each in latest_first[1:] if not node.subnets.has_subnet(each.address)]
+
+
+def _describe_ipv4_lease(node: Node, lease: StoredLease, now: float) -> str:
+    address = dotted(lease.address)
+    who = holder_text(lease)
+    text = describe_lease(node.inspect, lease, address, who, now)
+    if lease.state != "leased" or node.subnets.has_subnet(lease.address):
+        return text
+    if any(each.address == lease.address for each in _former_leases(node, lease)):
+        return f"{address} is in no subnet, and {who} has a later lease. The former one is listed until it ends."
+    return f"{text} The address is in no subnet, so the lease is not renewed."
 
 
 def describe_lease(inspect: Inspection, lease: StoredLease, address: str, who: str, now: float) -> str:

@@ -244,6 +244,8 @@ class ReservationList:
         if host is None or host.address is None:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
+        if not node.subnets.has_subnet(host.address):
+            return [f"{who} reserves {dotted(host.address)} for it, but that is in no subnet; correct the reservation."]
         withheld = why_reserved_is_withheld(node.inspect, host.address, "That address", now)
         has_blocking_lease = node.inspect.forecast.at(host.address, now).is_bound
         is_explained = bool(withheld) and not has_blocking_lease
@@ -258,8 +260,6 @@ class ReservationList:
         own_lease = inspect.record_of(chaddr)
         if lease is not None and lease.state == "leased" and lease.chaddr == chaddr:
             return ""
-        if not self._node.subnets.has_subnet(address):
-            return "the address is in no subnet; correct the reservation"
         if address in self._node.held():
             return "an operator has excluded the address from leasing (ddhcpctl reserve)"
         if lease is not None and lease.state == "kept":

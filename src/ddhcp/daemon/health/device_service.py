@@ -49,9 +49,8 @@ def device_service(
     """
     running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
     serves_nobody = any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found)
-    states = {server.state for each in judged if each.subnet.is_configured for server in each.servers}
-    if serves_nobody and running and states == {NOT_SERVING}:  # as halfway through a renumbering
-        return _answer(NONE, NONE, FAILING, "No device gets an address, as no server is connected to a subnet.", {})
+    if serves_nobody and running and (text := _about_disconnection(judged)):
+        return _answer(NONE, NONE, FAILING, text, {})
     if serves_nobody:
         return _without_this_server(node, running)
     if admitted.is_closed:
@@ -97,6 +96,16 @@ def device_service(
         sentences.append("Some may get a wrong address or wrong settings.")
     level = "ok" if known == new == ALL and not is_doubtful else WARNING
     return _answer(known, new, level, " ".join(sentences), waits)
+
+
+def _about_disconnection(judged: Collection[Judgement]) -> str:
+    """Say that no server is connected to a subnet, or to one of IPv4, as halfway through a renumbering; else ""."""
+    states = {(each.subnet.is_ipv6, x.state) for each in judged if each.subnet.is_configured for x in each.servers}
+    if {state for _, state in states} == {NOT_SERVING}:
+        return "No device gets an address, as no server is connected to a subnet."
+    if {state for is_ipv6, state in states if not is_ipv6} == {NOT_SERVING}:
+        return "No device gets an IPv4 address, as no server is connected to an IPv4 subnet."
+    return ""
 
 
 def _without_this_server(node: Node, running: Sequence[ReplicaPeerView]) -> replies.DeviceService:

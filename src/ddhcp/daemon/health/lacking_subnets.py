@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import IPv4Network
 from typing import Final
 
 from ...console.phrases import listed
@@ -80,8 +81,15 @@ def _added_with(shared: RecordMap, removal: Record) -> list[str]:
     return [key.removeprefix(SUBNET) for key in keys if ":" not in key]
 
 
+def _has_moved(shared: RecordMap, removal: Record, own: Sequence[OwnAddress]) -> bool:
+    """Return whether this server has an address in a subnet that replaced a removed one, or none in the removed one."""
+    if any(each.address in IPv4Network(network) for network in _added_with(shared, removal) for each in own):
+        return True
+    return all(removal_around(shared, int(each.address)) != removal for each in own)
+
+
 def _options(effective: Effective, own: Sequence[OwnAddress]) -> Iterator[Finding]:
-    """Report the routers, DNS servers and the like in a network that both the subnets and this server have left."""
+    """Report the routers, DNS servers and the like in a removed subnet, once this server has moved."""
     subnets = AddressSet(each.network.span for each in effective.config.policy.subnets)
     outside = [
         (name, address) for name, address in dict.fromkeys(named_hosts(effective.config)) if address not in subnets
@@ -91,7 +99,7 @@ def _options(effective: Effective, own: Sequence[OwnAddress]) -> Iterator[Findin
         removal = removal_around(effective.shared, address)
         if removal is None or time.time() - removal.edited_at > LEFT_BEHIND_S:
             continue
-        if all(removal_around(effective.shared, int(each.address)) != removal for each in own):
+        if _has_moved(effective.shared, removal, own):
             stale[f"{name} {dotted(address)}"] = removal.key.removeprefix(SUBNET)
     if stale:
         yield finding(

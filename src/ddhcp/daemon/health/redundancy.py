@@ -131,6 +131,8 @@ def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
         return "It has served without this server, which renews its own leases and serves no new client."
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
         return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
+    if peer.phase == INTERRUPTED.name and not peer.is_partner:  # a mesh node claims further blocks as it needs them
+        return "Stored leases are renewed." + _sooner_timers(peer)
     return _MEANINGS[peer.phase] + _sooner_timers(peer)
 
 
