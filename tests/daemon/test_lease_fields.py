@@ -40,7 +40,7 @@ from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.core.records import StoredLease
 from ddhcp.core.state.lease import LEASED
 from ddhcp.daemon.cluster import messages
-from ddhcp.daemon.cluster.lease_details import FIELDS, lease_of
+from ddhcp.daemon.cluster.lease_details import FIELDS, lease_of, shortened_end_of
 from ddhcp.daemon.cluster.lease_responder import LeaseResponder
 from ddhcp.daemon.rows import lease_row
 from ddhcp.dhcp import keys
@@ -216,6 +216,12 @@ def test_the_largest_lease_fits_into_a_page() -> None:
     lan, row = pair_with(replace(SAMPLE, **texts | {"chaddr": SAMPLE.chaddr, "identity": identity}))
     (client,) = messages.read(listed(lan, row)).clients
     assert lease_of(client, lan.now).identity == identity
+
+
+@pytest.mark.parametrize(("size", "end"), [(8, 99.0), (200, None)])
+def test_a_shortened_end_is_an_integer_of_eight_bytes(size: int, end: float | None) -> None:
+    client = messages.Client(1, bytes(6), "leased", 60, 0, 0, b"", b"", b"", bytes((5, 0, size)) + b"\xff" * size)
+    assert shortened_end_of(client, 100.0) == end
 
 
 @pytest.mark.parametrize("details", [b"\xff\0\2ab\3\0\1\5", b"\3\0\1\5\3\0\2\6", b"\2\0\0\3\0\1\5\3"])

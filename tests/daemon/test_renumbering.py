@@ -242,6 +242,13 @@ def test_the_status_names_the_options_as_soon_as_the_server_is_in_the_new_networ
     assert "routers 192.168.1.1, dns-servers 192.168.1.53." in server.problems()["options-left-behind"]["text"]
 
 
+def test_the_status_names_an_option_that_a_relayed_subnet_has_left_behind(server):
+    server.ask("config-merge", toml=GUESTS)
+    server.edit("10.5.0.", "10.6.0.")
+    server.ask("config-set", values={"ntp-servers": "10.5.0.9"})
+    assert "ntp-servers 10.5.0.9" in server.problems()["options-left-behind"]["text"]
+
+
 def test_an_option_in_a_subnet_that_has_only_grown_is_not_left_behind(server):
     server.ask("config-merge", toml=GUESTS)
     server.edit("10.5.0.0/24", "10.5.0.0/23")

@@ -1,4 +1,4 @@
-"""DHCPv6 in the dashboard, in Chromium against a dual-stack pair in virtual time."""
+"""DHCPv6 and shortened leases in the dashboard, in Chromium against a dual-stack pair in virtual time."""
 
 from __future__ import annotations
 
@@ -22,6 +22,23 @@ SUBNET = {
     "options": {"dns-servers": "2001:db8:1::53"},
 }
 IS_WHOLE = "x => x.scrollWidth <= x.clientWidth && x.scrollHeight <= x.clientHeight && x.clientWidth > 200"
+
+
+def test_a_shortened_lease_is_shown_with_its_end_and_then_as_expired(tmp_path, monkeypatch):
+    with contextlib.ExitStack() as resources:
+        lan = ManagedLan6(tmp_path, monkeypatch, resources)
+        assert lan.boot(1, at=0)
+        address = dotted(lan.held[1])
+        lan.set_lease_time(240)
+        assert lan.renew_by_unicast([1], 1) == {240}
+        browser = resources.enter_context(chromium())
+        for wait_s, in_list, on_page in ((10, r"3m \d+s left", r"3m \d+s left"), (240, "expired", r"ended \d+s ago")):
+            lan.pass_time(wait_s)
+            with visit(browser, f"http://127.0.0.1:{lan.servers[0].serve_http()}/#token={TOKEN}") as page:
+                go(page, "devices")
+                expect(device_row(page, address)).to_contain_text(re.compile(in_list))
+                go(page, f"devices/{address}")
+                expect(page.locator("#leases")).to_contain_text(re.compile(on_page))
 
 
 def test_a_device_has_one_row_for_both_families_and_its_prefix_is_managed(tmp_path, monkeypatch):

@@ -52,6 +52,8 @@ def test_explain_says_that_a_running_lease_and_its_reservation_are_left_behind(p
         assert f"has {RESERVED}." in because[0]
         assert "no subnet" in because[1]
         assert because[2].endswith("The address is in no subnet, so the lease is not renewed.")
+    pair.servers[0].ctl("release", RESERVED)
+    assert "not renewed" not in str(pair.said(RESERVED))
 
 
 def test_a_device_that_has_moved_has_only_its_new_address(pair):
@@ -76,17 +78,26 @@ def test_a_lease_in_another_subnet_is_no_former_one(pair):
     assert all(f"has {old}." in because[0] and "no subnet" not in str(because) for because in pair.said(old))
 
 
+def lose_subnet(pair, numbers):
+    """Let servers give up their client link, as the daemon does, and return what they then say about devices."""
+    servers = [pair.servers[number] for number in numbers]
+    for server in servers:
+        waiting = replace(server.daemon_state(), client_interfaces=(), clients_without_policy=("client0",))
+        server.daemon_state = lambda state=waiting: state
+        server.feed_event(e.ClientLinkDown("client0"))
+    for server in servers:
+        server.ask("status")  # asks the partner for its report
+    pair.pass_time(15)
+    return [server.ask("status")["devices"]["text"] for server in servers]
+
+
+def test_a_server_points_to_its_partner_that_is_in_the_network(pair):
+    assert "a partner still runs" in lose_subnet(pair, [0])[0]
+
+
 @pytest.mark.parametrize(("has_ipv6", "what"), [(True, "an IPv4 address"), (False, "an address")])
 def test_neither_server_points_to_its_partner_while_both_lack_the_new_network(pair, has_ipv6, what):
     pair.set_subnets(NEW)
     if not has_ipv6:
         pair.servers[0].ask("config-apply", toml=f'subnet = [{{ network = "10.{NEW}.0.0/24" }}]', prune=True)
-    for number, server in enumerate(pair.servers):
-        waiting = replace(server.daemon_state(), client_interfaces=(), clients_without_policy=("client0",))
-        server.daemon_state = lambda state=waiting: state
-        pair.feed(number, e.ClientLinkDown("client0"))
-    for server in pair.servers:
-        server.ask("status")
-    pair.pass_time(15)
-    for server in pair.servers:
-        assert server.ask("status")["devices"]["text"].startswith(f"No device gets {what}, as no server is connected")
+    assert all(text.startswith(f"No device gets {what}, as no server is") for text in lose_subnet(pair, [0, 1]))

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import contextlib
+from dataclasses import replace
 
 import pytest
 
 from ddhcp.core import dotted
+from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.state.lease import LEASED, Lease
+from ddhcp.store.history import HistoryRow
 from support.managed_lan6 import NAMES, ManagedLan6
-from support.virtual_lan import LEASE_S, mac
+from support.virtual_lan import LEASE_S, VirtualLan, mac
+from support.virtual_mesh import Packet
 
 DEVICE = mac(1).hex(":").upper()
 SHORT_S = 240
@@ -39,6 +44,7 @@ def lan(start):
 def shorten(lan, granter):
     """Let the device get a shorter lease, and return its end."""
     lan.set_lease_time(SHORT_S)
+    lan.run_for(10)
     assert lan.renew_by_unicast([1], granter) == {SHORT_S}
     return lan.now + SHORT_S
 
@@ -49,7 +55,8 @@ def listed(lan):
     for number in lan.running():
         for command, arguments in LISTS:
             for row in lan.servers[number].ask(command, **arguments)["leases"]:
-                ends.append((lan.now + row["expires_in_s"], "held_s" in row and lan.now + row["held_s"]))
+                if row["mac"] == DEVICE:
+                    ends.append((lan.now + row["expires_in_s"], "held_s" in row and lan.now + row["held_s"]))
     assert len(ends) >= 2 * len(lan.running())
     return ends
 
@@ -76,6 +83,17 @@ def test_every_list_of_every_server_has_the_end_at_once(start, names, granter):
     assert_shortened(lan, ends_at)
     lan.run_for(SHORT_S + 10)  # the device may have missed the ACK, and so keeps its address
     assert_shortened(lan, ends_at)
+
+
+@pytest.mark.parametrize(
+    ("at", "seconds", "is_taken"), [(100, 90, True), (99, 30, True), (99, 90, False), (90, 30, False)]
+)
+def test_a_later_ack_counts_and_so_does_a_correction_of_the_last(at, seconds, is_taken):
+    lease = Lease(1, b"", b"", LEASED, 3600.0)
+    lease.term_s = 3600
+    lease.note_ack(100, 60)
+    lease.note_ack(at, seconds)
+    assert lease.shortened_end() == (at + seconds if is_taken else 160)
 
 
 @either_granter
@@ -120,6 +138,8 @@ def test_a_restarted_server_learns_the_end_from_its_partner(lan, granter, restar
     lan.run_for(5)
     (lan.kill if is_crash else lan.stop)(restarted)
     assert_shortened(lan, ends_at)
+    if is_crash:
+        assert lan.boot(2)  # so that the records differ, and all are sent
     lan.start(restarted)
     lan.manage_anew(restarted)
     lan.pass_time(5)
@@ -130,15 +150,13 @@ def test_a_restarted_server_learns_the_end_from_its_partner(lan, granter, restar
 def test_a_record_that_a_crash_has_prolonged_is_no_shortened_lease(lan, crashed):
     lan.renew_by_unicast([1], 1 - crashed)
     lan.kill(crashed)
-    lan.arrive(1)  # so that the records differ, and all are sent
+    assert lan.boot(2)
     lan.start(crashed)
     lan.manage_anew(crashed)
     assert not any(held_until for _, held_until in listed(lan))
 
 
 def test_a_partner_lists_the_lead_time_that_a_device_got_while_it_was_slow(lan):
-    lan.give_back(1, 0)
-    lan.run_for(5)
     lan.cut = lambda sender, receiver: sender == 1  # the record arrives, but no acknowledgement
     granted_s = lan.boot(2, at=0)
     lan.cut = lambda sender, receiver: False
@@ -147,6 +165,57 @@ def test_a_partner_lists_the_lead_time_that_a_device_got_while_it_was_slow(lan):
     for server in lan.servers:
         (row,) = [row for row in server.ask("latest-leases")["leases"] if row["address"] == dotted(lan.held[2])]
         assert row["expires_in_s"] == pytest.approx(granted_s - 10, abs=4)
+        assert ("held_s" in row) == (server is lan.servers[1])  # only the partner has recorded the full lease
+
+
+def test_the_renewal_of_a_lease_that_no_partner_has_stored_is_shortened_to_the_lead_time(lan):
+    table = lan.nodes[0]._leases
+    table.at(lan.held[1]).is_pending = True
+    lan.cut = lambda sender, receiver: True
+    (granted_s,) = lan.renew_by_unicast([1], 0)
+    assert table.at(lan.held[1]).shortened_end() == pytest.approx(lan.now + granted_s, abs=2)
+
+
+@pytest.mark.parametrize("is_same_client", [False, True])
+def test_a_shortened_end_is_not_passed_on_to_another_binding(lan, is_same_client):
+    shorten(lan, 0)
+    node = lan.nodes[0]
+    lease = node._leases.at(lan.held[1])
+    other = replace(lease.stored(), identity=b"\0other")
+    assert node.inspect.shortened_end(lease.stored())
+    assert node.inspect.shortened_end(other) is None
+    if is_same_client:
+        node._leases.keep(lease, lease.expires_at)
+    identity = lease.identity if is_same_client else other.identity
+    node._leases.bind(lease.address, identity, lease.chaddr, LEASED, lease.expires_at)
+    assert lease.shortened_end() is None
+
+
+class WatchedLan(VirtualLan):
+    """``sent``: the address and the shortened length in each record of a binding that the first server has sent."""
+
+    def __init__(self):
+        self.sent = set()
+        super().__init__()
+
+    def _perform(self, number, effect):
+        if number == 0 and isinstance(effect, f.SendUnicast):
+            sections = getattr(Packet(0, 0, 1, effect.data).message, "sections", ())
+            self.sent |= {(x.address, x.shortened_s) for section in sections for x in section.records if x.state}
+        super()._perform(number, effect)
+
+
+def test_only_a_running_shortened_lease_costs_traffic():
+    lan = WatchedLan()
+    lan.arrive(2, at=0)
+    shorten(lan, 0)
+    lan.stopped.add(1)
+    lan.sent.clear()
+    lan.start(1)
+    assert lan.sent == {(lan.held[1], SHORT_S)}
+    lan.sent.clear()
+    lan.give_back(1, 0)
+    assert lan.sent == {(lan.held[1], 0)}
 
 
 @pytest.mark.interpreted
@@ -179,9 +248,20 @@ def test_the_history_ends_with_the_lease_also_after_the_hold(lan, granter):
 
     ends_at = shorten(lan, granter)
     assert ends() == [None, None]
+    assert lan.servers[0].ask("history", subject=DEVICE)["history"][0]["heard_at"] <= lan.now
     for wait_s in (SHORT_S + 10, 2 * LEASE_S):
         lan.run_for(wait_s)
         assert ends() == pytest.approx([ends_at] * 2, abs=3)
+
+
+def test_a_shortened_lease_closes_only_an_open_period_of_its_own_device(lan):
+    ends_at = shorten(lan, 0)
+    lan.run_for(SHORT_S + 10)
+    close = lan.servers[0]._recorder.with_shortened_end
+    row = HistoryRow(lan.held[1], mac(1), 1.0, 2.0, None)
+    assert close(replace(row, ended_at=lan.now + 60)).ended_at == pytest.approx(ends_at, abs=3)  # only an estimate
+    for other in (replace(row, ended_at=2.0), replace(row, mac=mac(2))):
+        assert close(other) == other
 
 
 def test_a_dhcpv6_lease_is_shortened_too(lan):

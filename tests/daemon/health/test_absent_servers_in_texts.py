@@ -64,6 +64,9 @@ def test_a_missing_mesh_node_does_not_limit_new_clients_to_the_own_addresses():
     mesh.live(330)
     (peer,) = Host(mesh, 0).status()["redundancy"]["peers"]
     assert (peer["phase"], peer["meaning"]) == ("interrupted", "Stored leases are renewed.")
+    lan = VirtualLan()
+    lan.kill(1)
+    assert "only this server's free addresses" in Host(lan, 0).status()["redundancy"]["peers"][0]["meaning"]
 
 
 def test_a_lease_that_is_kept_beyond_its_end_has_no_negative_expiry():

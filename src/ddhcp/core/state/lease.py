@@ -119,8 +119,12 @@ class Lease:
         return self.granted_at + self.acked_s if is_timely else self.expires_at
 
     def note_ack(self, at: float, seconds: int) -> None:
-        """Note an ACK by any member, unless a later one is known."""
-        if at >= self.last_ack_at - ROUNDING_S:
+        """Note an ACK by any member, unless a later one is known.
+
+        A member may correct its record of a grant to a shorter lease. Transit times can make that news seem older.
+        """
+        is_correction = seconds < self.last_ack_s and at >= self.last_ack_at - ROUNDING_S
+        if at >= self.last_ack_at or is_correction:
             self.last_ack_at = at
             self.last_ack_s = seconds
 
