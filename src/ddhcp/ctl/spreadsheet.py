@@ -71,8 +71,9 @@ _PLACEHOLDER = re.compile(
     r"[*?._/\u2013\u2014-]+|[(<\[]?(#?n/a|n\.a\.|none|null|unknown|no name)[)>\]]?", re.IGNORECASE
 )
 _MAC_IN_TEXT = re.compile(r"\b[0-9a-f]{2}([:-][0-9a-f]{2}){5}\b", re.IGNORECASE)
-# Any address or client identifier, even a mistyped one, but no word, count or sentence.
-_IDENTIFIER = re.compile(r"(?=.*\d)\S{6,}")
+# Any address or client identifier, even a mistyped one, but no word, count, date or sentence.
+_DATE = r"(\d{4}-\d\d-\d\d(T\S+)?|\d\d?[./-]\d\d?[./-]\d{4})$"
+_IDENTIFIER = re.compile(rf"(?!{_DATE})(?=.*\d)\S{{6,}}")
 _JOINERS = "\u200c\u200d"  # invisible, but part of Persian words and of emoji
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
 # Where a formula may begin: at the start of a cell, and after any delimiter, since a program that splits at another
