@@ -317,7 +317,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: Option names a former network"
-          description: "A router, DNS server or other host is in a subnet that was removed within the last day. Set the option to the host's new address."
+          description: "A router, DNS server, reservation or other host is in a subnet that was removed within the last day. Set the host's new address."
       - alert: DdhcpDhcp6LinkDown
         expr: ddhcp_problem{name="dhcp6-link-down"} == 1
         for: 5m

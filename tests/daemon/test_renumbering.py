@@ -239,7 +239,38 @@ def test_the_status_names_the_options_as_soon_as_the_server_is_in_the_new_networ
     server.edit(*MOVE)
     assert "options-left-behind" not in server.problems()  # nobody is served, which is the one finding
     server.readdress("192.168.1.2/24", "10.10.0.2/22")
-    assert "routers 192.168.1.1, dns-servers 192.168.1.53." in server.problems()["options-left-behind"]["text"]
+    assert (
+        "routers 192.168.1.1, dns-servers 192.168.1.53, 2 reservations, such as 192.168.1.21."
+        in server.problems()["options-left-behind"]["text"]
+    )
+
+
+def test_a_subnet_that_shrinks_leaves_only_the_reservations_beyond_it(server):
+    server.ask("reserve-host", mac=CAMERA, address="192.168.1.222")
+    server.edit("192.168.1.0/24", "192.168.1.0/25")
+    assert ": the reservation 192.168.1.222." in server.problems()["options-left-behind"]["text"]
+
+
+@pytest.mark.parametrize(
+    ("of_port", "of_bridge", "is_dead"),
+    [
+        ((), ("192.168.1.2/24",), True),
+        (("192.168.1.2/24",), ("192.168.1.2/24",), True),
+        (("192.168.1.2/24",), ("192.168.7.2/24",), False),
+        (("192.168.1.2/24",), (), False),
+    ],
+)
+def test_the_status_names_the_bridge_to_which_the_network_has_moved(server, of_port, of_bridge, is_dead):
+    run("ip", "link", "add", "br0", "type", "bridge")
+    try:
+        run("ip", "link", "set", "lan0", "master", "br0")
+        for address in of_bridge:
+            run("ip", "address", "add", address, "dev", "br0")
+        server.readdress(*of_port)
+        assert ("write br0 instead in client-interfaces" in str(server.problems())) == is_dead
+        assert (server.ask("status")["health"] == "failing") == is_dead
+    finally:
+        run("ip", "link", "delete", "br0")
 
 
 def test_the_status_names_an_option_that_a_relayed_subnet_has_left_behind(server):

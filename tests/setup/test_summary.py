@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from ipaddress import IPv4Interface
+from unittest import mock
 
 from ddhcp.daemon.health.entries import entries
 from ddhcp.daemon.health.occurrences import finding
 from ddhcp.setup import summary
+
+
+def test_halfway_through_a_renumbering_the_subnet_of_the_further_address_is_shown():
+    link = mock.Mock(network=IPv4Interface("192.168.1.2/24").network, **{"interface.more_ipv4": ((0x0A0A0002, 22),)})
+    old, new, other = ({"network": each} for each in ("192.168.1.0/24", "10.10.0.0/22", "10.5.0.0/24"))
+    assert [summary._subnet_of(link, each) for each in ([new, old], [other, new], [other])] == [old, new, None]
 
 
 def test_a_cause_stands_for_its_consequences_and_the_verdict_comes_last():

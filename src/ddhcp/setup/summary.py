@@ -8,7 +8,8 @@ it. The first functions look for particular findings in the daemon's status, whi
 from __future__ import annotations
 
 import os
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from collections.abc import Sequence
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, ip_address
 from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
@@ -69,7 +70,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
     token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
     subnets = instance.daemon.ask(commands.SUBNETS)["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask(commands.PEERS)["peers"]
-    own_subnet = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), None)
+    own_subnet = _subnet_of(link, subnets)
     is_mesh = expects_mesh(settings, is_on_lan=status.get("mesh_node") is False)
     return {
         "serving": status["health"] != FAILING,
@@ -77,7 +78,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         "interface": link.interface.name,
         "server_interface": settings[schema.SERVER_INTERFACE],
         "mesh": is_mesh,
-        "network": str(link.network),
+        "network": own_subnet["network"] if own_subnet else str(link.network),
         "ranges": own_subnet["ranges"] if own_subnet else [],
         "routers": own_subnet["routers"] if own_subnet else [],
         "dns_servers": own_subnet["dns_servers"] if own_subnet else [],
@@ -97,6 +98,13 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         "join_token": token,
         "join_command": _join_command(settings, link, token, is_mesh=is_mesh),
     }
+
+
+def _subnet_of(link: Link, subnets: Sequence[replies.Subnet]) -> replies.Subnet | None:
+    """Return the subnet of a link's network. During a renumbering, only a further address of the link has one."""
+    further = [IPv4Interface(each).network for each in link.interface.more_ipv4]
+    by_network = {subnet["network"]: subnet for subnet in subnets}
+    return next(filter(None, (by_network.get(str(each)) for each in (link.network, *further))), None)
 
 
 def verdict(status: replies.Status) -> Object:

@@ -112,9 +112,9 @@ def test_a_port_of_a_bridge_is_not_advised_to_get_an_address():
         for attempt in attempts:
             with pytest.raises(StartError, match=r"port of the bridge br0.*write br0 instead in client-interfaces"):
                 attempt()
-        for file, place in (("", "(-c)"), ("lan.toml", "(client-interfaces in lan.toml)")):
-            assert interface_faults(["eth0"], None, is_mesh=False, file=file)[0].text.endswith(place)
-        for file, place in (("", "(-i)"), ("lan.toml", "(server-interface in lan.toml)")):
-            assert interface_faults([], "eth0", is_mesh=False, file=file)[0].text.endswith(place)
+        for file, place in (("", "(-c)"), ("lan.toml", "(client-interfaces in lan.toml), and replace the port")):
+            assert place in interface_faults(["eth0"], None, is_mesh=False, file=file)[0].text
+        for file, place in (("", "(-i)"), ("lan.toml", "(server-interface in lan.toml), and replace the port")):
+            assert place in interface_faults([], "eth0", is_mesh=False, file=file)[0].text
     finally:
         ip("link delete br0")

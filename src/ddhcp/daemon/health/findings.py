@@ -413,8 +413,8 @@ STATUS_FINDINGS: Final = (
     FindingType(
         "options-left-behind",
         "Option names a former network",
-        "A router, DNS server or other host is in a subnet that was removed within the last day.",
-        "Set the option to the host's new address.",
+        "A router, DNS server, reservation or other host is in a subnet that was removed within the last day.",
+        "Set the host's new address.",
         Impact.WRONG_ANSWERS,
         page="how-to/vlans.md#move-to-another-network",
         dashboard_page=DashboardPage.SETTINGS,

@@ -88,12 +88,26 @@ def _has_moved(shared: RecordMap, removal: Record, own: Sequence[OwnAddress]) ->
     return all(removal_around(shared, int(each.address)) != removal for each in own)
 
 
+def _reserved_beside(effective: Effective, subnets: AddressSet, own: Sequence[OwnAddress]) -> list[int]:
+    """Return the reserved addresses of removed subnets in which this server still has an address.
+
+    Elsewhere, such a reservation is out of force, and has a finding of its own.
+    """
+    removals = filter(None, (removal_around(effective.shared, int(each.address)) for each in own))
+    networks = sorted({IPv4Network(each.key.removeprefix(SUBNET)) for each in removals})
+    gaps = [gap for network in networks for gap in subnets.gaps(int(network[0]), int(network[-1]))]
+    return [address for gap in gaps for address in effective.config.policy.hosts.addresses_in(*gap)]
+
+
 def _options(effective: Effective, own: Sequence[OwnAddress]) -> Iterator[Finding]:
-    """Report the routers, DNS servers and the like in a removed subnet, once this server has moved."""
+    """Report the routers, DNS servers, reservations and the like in a removed subnet, once this server has moved."""
     subnets = AddressSet(each.network.span for each in effective.config.policy.subnets)
     outside = [
         (name, address) for name, address in dict.fromkeys(named_hosts(effective.config)) if address not in subnets
     ]
+    if reserved := _reserved_beside(effective, subnets, own):
+        name = "the reservation" if len(reserved) == 1 else f"{len(reserved):,} reservations, such as"
+        outside.append((name, reserved[0]))
     stale = {}
     for name, address in outside:
         removal = removal_around(effective.shared, address)

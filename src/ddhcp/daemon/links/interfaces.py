@@ -36,6 +36,7 @@ _IFLA_ADDRESS = 1
 _IFLA_IFNAME = 3
 _IFLA_MTU = 4
 _IFLA_LINK = 5
+_IFLA_MASTER = 10
 _IFLA_LINKINFO = 18
 _IFLA_LINK_NETNSID = 37
 _IFLA_INFO_KIND = 1
@@ -92,6 +93,7 @@ class Interface:
     ipv6: tuple[tuple[int, int], ...] = ()
     is_borrowed: bool = False
     is_duplicate: bool = False
+    is_port: bool = False  # of a bridge, a bond or another device
 
 
 def get_interface(name: str) -> Interface | None:
@@ -126,6 +128,7 @@ def get_interface(name: str) -> Interface | None:
         link_locals=tuple(address for address, flags in link_locals.items() if not flags & _IFA_F_TENTATIVE),
         ipv6=tuple(sorted(ipv6)),
         is_duplicate=bool(tried) and not link_locals,
+        is_port=_IFLA_MASTER in attributes,
     )
 
 

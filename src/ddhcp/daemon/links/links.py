@@ -32,6 +32,7 @@ from .icmp_probe import IcmpProber
 from .intake import Intake
 from .interfaces import ChangeMonitor, Interface, get_interface
 from .link_states import UP, LinkStates, interface_fault
+from .miswiring import dead_port_advice
 from .next_node import NextNode
 from .peer_links import PeerLinks
 from .receive_queue import ReceiveQueue
@@ -459,6 +460,8 @@ class Links:
         """Return why DHCPv4 cannot be served on an interface, or ""."""
         if interface is None or not interface.is_up:
             return interface_fault(interface)
+        if advice := dead_port_advice(interface):
+            return advice
         if self._lacks_policy(interface):
             return _NO_POLICY
         return "" if interface.ipv4 else _NO_IPV4

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Iterator, Sequence
+from ipaddress import IPv4Interface
 from typing import NamedTuple
 
 from ...console.phrases import listed
@@ -12,6 +13,7 @@ from .interfaces import Interface, get_interface
 from .stacking import is_on_batman, master_of
 
 _TAKING_ALL_PACKETS = ("bridge", "bond")  # the kinds of device on whose ports no socket receives anything
+_ELSEWHERE = ", and replace the port wherever else that file names it, as in http.listen"
 
 
 class Fault(NamedTuple):
@@ -28,8 +30,8 @@ def interface_faults(
 
     ``file``: the configuration of a server that is set up, on which ``ddhcp init`` no longer applies -c and -i.
     """
-    client_role = f"client interface (client-interfaces in {file})" if file else "client interface (-c)"
-    server_role = f"server interface (server-interface in {file})" if file else "server interface (-i)"
+    client_role = f"client interface (client-interfaces in {file}){_ELSEWHERE}" if file else "client interface (-c)"
+    server_role = f"server interface (server-interface in {file}){_ELSEWHERE}" if file else "server interface (-i)"
     faults: list[Fault] = []
     with contextlib.suppress(OSError):  # an interface has just gone
         clients = list(filter(None, map(get_interface, client_names)))
@@ -68,6 +70,22 @@ def port_advice(interface: Interface) -> str:
         f"{interface.name} is a port of the {kind} {master}, which takes all its packets; write {master} instead in "
         "client-interfaces (-c), and wherever else the server's file names it, as in server-interface and http.listen"
     )
+
+
+def dead_port_advice(interface: Interface) -> str:
+    """Like :func:`port_advice`, but only if the port has lost its IPv4 network to the bridge or bond.
+
+    A port with a network of its own may still get packets, by a firewall rule that takes them off the bridge.
+    """
+    if not interface.is_port:
+        return ""
+    if interface.ipv4 is not None:
+        master = get_interface(master_of(interface.index)[1])
+        if master is None or master.ipv4 is None:
+            return ""
+        if IPv4Interface(master.ipv4).network != IPv4Interface(interface.ipv4).network:
+            return ""
+    return port_advice(interface)
 
 
 def _swap_faults(client: Interface, server: Interface) -> Iterator[Fault]:
