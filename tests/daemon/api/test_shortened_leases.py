@@ -83,8 +83,10 @@ def test_every_list_of_every_server_has_the_end_at_once(start, names, granter):
     ends_at = shorten(lan, granter)
     lan.run_for(0.1)
     assert_shortened(lan, ends_at)
+    assert sum(lan.servers[0].ask("latest-leases")["by_node"].values()) == 1
     lan.run_for(SHORT_S + 10)  # the device may have missed the ACK, and so keeps its address
     assert_shortened(lan, ends_at)
+    assert sum(lan.servers[0].ask("latest-leases")["by_node"].values()) == 0  # on the tiles
 
 
 @pytest.mark.parametrize(

@@ -380,10 +380,11 @@ class Inspection(Component):
         placed_at = lease.placed_at
         return Sighting(lease.place, since if since > LONG_AGO else None, placed_at if placed_at > LONG_AGO else None)
 
-    def count_by_place(self, *, ipv6: bool) -> Counter[NodeIdentity | None]:
+    def count_by_place(self, now: float, *, ipv6: bool) -> Counter[NodeIdentity | None]:
         """Count the running leases by the node of their last renewal: b"" for this one, None if that is unknown."""
         running = (x for x in self._leases if x.state is LEASED and (x.address >= FIRST_SLOT) == ipv6)
-        return Counter(lease.place if lease.placed_at > LONG_AGO else None for lease in running)
+        present = (lease for lease in running if (lease.shortened_end() or now) >= now)
+        return Counter(lease.place if lease.placed_at > LONG_AGO else None for lease in present)
 
     def has_moved(self, address: Address) -> bool:
         """Return whether the client of ``address`` already had its lease when it came to its present node."""

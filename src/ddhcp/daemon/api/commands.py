@@ -96,7 +96,7 @@ class Api:
             _serve(commands.BLOCKS, self._blocks),
             _serve(commands.MAP, self._map),
             _serve(commands.LEASES, self._leases),
-            _serve(commands.LATEST_LEASES, lambda arguments: self._latest[asks_for_ipv6(arguments)].answer()),
+            _serve(commands.LATEST_LEASES, lambda arguments: self._latest[asks_for_ipv6(arguments)].answer(clock())),
             _serve(commands.REFUSED, self._refused),
             _serve(commands.PEERS, self._peers),
             _serve(commands.SUBNETS, self._subnets),

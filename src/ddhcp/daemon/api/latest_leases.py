@@ -43,7 +43,7 @@ class LatestLeases:
         self._listed: list[Address] = []
         self._next_address = {False: 0, True: 0}  # by whether the part of the table holds the replicas
 
-    def answer(self) -> replies.LatestLeases:
+    def answer(self, now: float) -> replies.LatestLeases:
         """List each server's latest renewals, and the latest arrivals at any server, the last renewed first."""
         inspect = self._node.inspect
         records = filter(None, map(inspect.record, [*self._listed, *self._granted_here()]))
@@ -54,7 +54,7 @@ class LatestLeases:
         moved = [row["address"] for address, row in rows.items() if inspect.has_moved(address)]
         totals = inspect.totals()
         bindings = totals.bindings + (totals.ipv6.bindings if totals.ipv6 is not None else 0)
-        places = inspect.count_by_place(ipv6=self._ipv6) if bindings <= MAX_COUNTED else None
+        places = inspect.count_by_place(now, ipv6=self._ipv6) if bindings <= MAX_COUNTED else None
         by_node = {str(address_text(x or inspect.address)): places[x] for x in self._servers()} if places else {}
         unplaced = places[None] if places else 0
         return {"leases": list(rows.values()), "moved": moved, "by_node": by_node, "unplaced": unplaced}
