@@ -245,6 +245,15 @@ def test_the_status_names_the_options_as_soon_as_the_server_is_in_the_new_networ
     )
 
 
+def test_the_status_names_them_also_if_one_edit_adds_the_subnet_and_another_removes_the_old(make_server):
+    server = make_server(shared=SHARED.partition("reservation")[0])
+    server.readdress("192.168.1.2/24", "10.10.0.2/22")
+    server.ask("config-merge", toml='subnet = [{ network = "10.10.0.0/22" }]')
+    assert "options-left-behind" not in server.problems()
+    server.edit('[[subnet]]\nnetwork = "192.168.1.0/24"', "")
+    assert "dns-servers 192.168.1.53" in server.problems()["options-left-behind"]["text"]
+
+
 def test_a_subnet_that_shrinks_leaves_only_the_reservations_beyond_it(server):
     server.ask("reserve-host", mac=CAMERA, address="192.168.1.222")
     server.edit("192.168.1.0/24", "192.168.1.0/25")
@@ -269,6 +278,7 @@ def test_the_status_names_the_bridge_to_which_the_network_has_moved(server, of_p
         server.readdress(*of_port)
         assert ("write br0 instead in client-interfaces" in str(server.problems())) == is_dead
         assert (server.ask("status")["health"] == "failing") == is_dead
+        assert ("remove the port's addresses" in str(server.problems())) == (is_dead and bool(of_port))
     finally:
         run("ip", "link", "delete", "br0")
 

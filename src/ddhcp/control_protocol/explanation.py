@@ -131,6 +131,7 @@ def with_location(
     leases = [row for row in clients if row["state"] == "leased" or row["node"] is not None or row.get("lessor")]
     leases6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
     current = [row for row in (*leases, *leases6) if row["address"] not in explained.get("former", ())]
+    current.sort(key=lambda row: row["state"] != "leased")  # what the device has comes first
     locations = [_location(row) for row in current if not row.get("former_host")]
     locations += [_shortened(row) for row in current if "held_s" in row]
     # The daemon marks the sentences that are true only if no node has a running lease for the client.

@@ -22,7 +22,7 @@ from rich.text import Text
 from ..control_protocol import commands
 from ..control_protocol.lease_counts import count_leases
 from . import views
-from .address_counts import available, available_in
+from .address_counts import available, available_in, withheld
 from .connection import CtlError
 from .daemon_client import Daemon, UnsupportedByClassic
 from .formatting import console, count, duration, safe, table, text
@@ -120,11 +120,13 @@ def _gauges(status: replies.Status) -> RenderableType:
             text("blocks", "dim"), _bar(taken, pool["blocks"], blocks["ours"]),
             text(f"{count(blocks['ours'])} ours, {count(taken)} of {count(pool['blocks'])} taken"),
         )  # fmt: skip
+    apart = withheld(status["addresses"]) if "addresses" in status else 0
     for name, (leased, leases, free) in families.items():
         used = leased + leases["offered"]
+        rest = f", {count(apart)} withheld" if apart and name == "leases" else ""
         result.add_row(
             text(name, "dim"), _bar(used, used + free, used),
-            text(f"{count(leased)} leased, {count(free)} free, {count(leases['waiting'])} waiting"),
+            text(f"{count(leased)} leased, {count(free)} free{rest}, {count(leases['waiting'])} waiting"),
         )  # fmt: skip
     return result
 

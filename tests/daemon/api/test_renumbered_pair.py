@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.control_protocol.explanation import with_location
 from ddhcp.core import dotted
 from ddhcp.core import events as e
 from support.managed_lan6 import ManagedLan6
@@ -76,6 +77,15 @@ def test_a_lease_in_another_subnet_is_no_former_one(pair):
     pair.connect(OTHER)
     assert pair.boot(1)
     assert all(f"has {old}." in because[0] and "no subnet" not in str(because) for because in pair.said(old))
+
+
+def test_explain_begins_with_the_running_lease_and_not_with_the_lowest_address():
+    rows = [
+        {"address": address, "state": state, "expires_in_s": 9, "node": "a", "there_s": None, "heard_ago_s": None}
+        | {"hostname": "nas", "maker": None}
+        for address, state in (("10.0.0.20", "released"), ("10.0.0.99", "leased"))
+    ]
+    assert with_location({"because": []}, rows)["because"][0].startswith("nas has 10.0.0.99.")
 
 
 def lose_subnet(pair, numbers):

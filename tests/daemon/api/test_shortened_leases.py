@@ -160,6 +160,28 @@ def test_a_restarted_server_learns_the_end_from_its_partner(lan, granter, restar
     assert_shortened(lan, ends_at)
 
 
+@either_granter
+def test_the_end_of_a_reserved_address_outlasts_restarts_although_only_one_server_holds_it_longer(lan, granter):
+    """Outside the ranges, a binding's term is never lowered, and so the partner keeps the former end."""
+    lan.servers[0].ask("config-apply", toml='subnet = [{ network = "10.0.0.0/24", ranges = "10.0.0.130-10.0.0.250" }]')
+    lan.servers[0].ctl("reserve", DEVICE, "10.0.0.20")
+    lan.pass_time(5)
+    lan.set_lease_time(LEASE_S)
+    assert lan.boot(1) or lan.boot(1)
+    lan.run_for(60)
+    assert lan.renew_by_unicast([1], granter) == {LEASE_S}
+    shorten(lan, granter)
+    lan.run_for(SHORT_S / 2)
+    assert lan.renew_by_unicast([1], granter) == {SHORT_S}
+    ends_at = lan.now + SHORT_S
+    for number in (1 - granter, granter, 1 - granter):
+        lan.stop(number)
+        lan.start(number)
+        rows = lan.nodes[number].inspect.running_with(mac(1).ljust(16, b"\0"))
+        ends = [lan.nodes[number].inspect.shortened_end(row) or row.expires_at for row in rows]
+        assert ends == pytest.approx([ends_at], abs=3)
+
+
 @pytest.mark.parametrize("crashed", [0, 1])
 def test_a_record_that_a_crash_has_prolonged_is_no_shortened_lease(lan, crashed):
     lan.renew_by_unicast([1], 1 - crashed)

@@ -106,6 +106,8 @@ def test_all_views_of_a_survivor_agree():
     whole = rendered(views_status.status(status, rows))
     assert set(re.findall(r"(?:used|offered), (\d+) free", whole)) == {str(free)}
     assert f"leased, {free} free" in rendered(top._gauges(status))
+    apart = status["addresses"]["free"] - free
+    assert (f"free, {apart} withheld" in " ".join(rendered(top._gauges(status)).split())) == bool(apart)
     assert f"one of {free} free addresses" in host.ask("explain", subject="02:00:00:00:99:99")["because"][0]
 
 

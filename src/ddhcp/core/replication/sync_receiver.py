@@ -314,7 +314,7 @@ class SyncReceiver(Component):
     def _shortened(self, index: BlockIndex) -> list[Address]:
         """Return the addresses of shortened leases. The digest does not show their ends, and a restart loses them."""
         running = [lease for lease in self._leases.in_block(index) if lease.state is LEASED]
-        return [lease.address for lease in running if lease.shortened_end() is not None]
+        return [lease.address for lease in running if lease.has_short_ack()]
 
     def _on_synchronised(self, replicas: ReplicaSet, peer: Peer, flags: int, now: float) -> None:
         """Apply what a member reports at the end of the current synchronisation."""

@@ -128,12 +128,16 @@ class Lease:
             self.last_ack_at = at
             self.last_ack_s = seconds
 
+    def has_short_ack(self) -> bool:
+        """Return whether the last ACK was for less than the term, so that some member may hold the address longer."""
+        return 0 < self.last_ack_s < self.term_s - ROUNDING_S
+
     def shortened_end(self) -> float | None:
         """Return the end of the last ACK's lease, if the address is held for a former, longer one. It may be past.
 
         A full term is not shortened, even if a crash has since prolonged the record.
         """
-        if not 0 < self.last_ack_s < self.term_s - ROUNDING_S:
+        if not self.has_short_ack():
             return None
         ends_at = self.last_ack_at + self.last_ack_s
         return ends_at if ends_at < self.expires_at - ROUNDING_S else None

@@ -81,11 +81,10 @@ def _added_with(shared: RecordMap, removal: Record) -> list[str]:
     return [key.removeprefix(SUBNET) for key in keys if ":" not in key]
 
 
-def _has_moved(shared: RecordMap, removal: Record, own: Sequence[OwnAddress]) -> bool:
-    """Return whether this server has an address in a subnet that replaced a removed one, or none in the removed one."""
-    if any(each.address in IPv4Network(network) for network in _added_with(shared, removal) for each in own):
-        return True
-    return all(removal_around(shared, int(each.address)) != removal for each in own)
+def _has_moved(shared: RecordMap, removal: Record, subnets: AddressSet, own: Sequence[OwnAddress]) -> bool:
+    """Return whether each interface of this server in a removed subnet also has an address in a present one."""
+    served = {each.interface for each in own if int(each.address) in subnets}
+    return all(each.interface in served for each in own if removal_around(shared, int(each.address)) == removal)
 
 
 def _reserved_beside(effective: Effective, subnets: AddressSet, own: Sequence[OwnAddress]) -> list[int]:
@@ -113,7 +112,7 @@ def _options(effective: Effective, own: Sequence[OwnAddress]) -> Iterator[Findin
         removal = removal_around(effective.shared, address)
         if removal is None or time.time() - removal.edited_at > LEFT_BEHIND_S:
             continue
-        if _has_moved(effective.shared, removal, own):
+        if _has_moved(effective.shared, removal, subnets, own):
             stale[f"{name} {dotted(address)}"] = removal.key.removeprefix(SUBNET)
     if stale:
         yield finding(

@@ -66,10 +66,11 @@ def port_advice(interface: Interface) -> str:
     kind, master = master_of(interface.index)
     if kind not in _TAKING_ALL_PACKETS:
         return ""
+    routes = "; and remove the port's addresses, whose routes lead nowhere" if interface.ipv4 else ""
     return (
         f"{interface.name} is a port of the {kind} {master}, which takes all its packets; write {master} instead in "
         "client-interfaces (-c), and wherever else the server's file names it, as in server-interface and http.listen"
-    )
+    ) + routes
 
 
 def dead_port_advice(interface: Interface) -> str:
