@@ -86,8 +86,8 @@ class AddressRecord:
     began, 0 if unknown. ``granted_ago_ms``: the sender has not granted it for at least this long. ``identity`` is empty
     if no client is known. For the other fields see :class:`ddhcp.core.records.StoredLease`.
 
-    ``shortened_s``, ``shortened_ago_ms``: the length and age of the last ACK, if that was for less than the term;
-    else 0. They need a stamp in every record of the section.
+    ``shortened_s``, ``shortened_ago_ms``: the length and age of the last ACK, if its lease ends before the binding
+    does; else 0. They need a stamp in every record of the section.
     """
 
     address: Address

@@ -174,6 +174,7 @@ def test_the_end_of_a_reserved_address_outlasts_restarts_although_only_one_serve
     lan.run_for(SHORT_S / 2)
     assert lan.renew_by_unicast([1], granter) == {SHORT_S}
     ends_at = lan.now + SHORT_S
+    lan.run_for(30)  # a rejoining server is sent the latest renewals anyway
     for number in (1 - granter, granter, 1 - granter):
         lan.stop(number)
         lan.start(number)

@@ -200,7 +200,7 @@ class Encoder(Component):
             record.flags |= wire.IS_AGE_OF_GRANT
         # Rounded down, since the receiver takes this for a time in which this node has certainly granted nothing.
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
-        if lease.state is LEASED and lease.has_short_ack():
+        if lease.state is LEASED and lease.shortened_end() is not None:
             record.shortened_s = lease.last_ack_s
             record.shortened_ago_ms = _whole((now - lease.last_ack_at) * 1000)
         relay_field = lease.relay_info if lease.ipv6 is None else lease.ipv6.encoded()

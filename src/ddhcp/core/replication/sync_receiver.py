@@ -312,7 +312,7 @@ class SyncReceiver(Component):
         ]
 
     def _shortened(self, index: BlockIndex) -> list[Address]:
-        """Return the addresses of shortened leases. The digest does not show their ends, and a restart loses them."""
+        """Return the addresses with a short last ACK. The digest does not show its end, and a restart loses that."""
         running = [lease for lease in self._leases.in_block(index) if lease.state is LEASED]
         return [lease.address for lease in running if lease.has_short_ack()]
 
