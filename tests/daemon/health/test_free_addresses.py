@@ -92,6 +92,7 @@ def test_all_views_of_a_survivor_agree():
     lan = site(2)
     host = Host(lan, 0)
     assert "withheld" not in rendered(views.subnets(host.ask("subnets")["subnets"]))
+    assert "withheld" not in rendered(top._gauges(host.status()))
     lan.kill(1)
     status = host.status()
     (subnet,) = rows = host.ask("subnets")["subnets"]
@@ -105,9 +106,7 @@ def test_all_views_of_a_survivor_agree():
         assert f"3 used, {free} free, {withheld} withheld" in rendered(view)
     whole = rendered(views_status.status(status, rows))
     assert set(re.findall(r"(?:used|offered), (\d+) free", whole)) == {str(free)}
-    assert f"leased, {free} free" in rendered(top._gauges(status))
-    apart = status["addresses"]["free"] - free
-    assert (f"free, {apart} withheld" in " ".join(rendered(top._gauges(status)).split())) == bool(apart)
+    assert f"leased, {free} free, {withheld} withheld" in rendered(top._gauges(status))
     assert f"one of {free} free addresses" in host.ask("explain", subject="02:00:00:00:99:99")["because"][0]
 
 
