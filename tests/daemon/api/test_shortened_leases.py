@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import random
 from dataclasses import replace
 
 import pytest
@@ -57,7 +58,7 @@ def listed(lan):
     for number in lan.running():
         for command, arguments in LISTS:
             for row in lan.servers[number].ask(command, **arguments)["leases"]:
-                if row["mac"] == DEVICE:
+                if row["address"] == dotted(lan.held[1]):
                     ends.append((lan.now + row["expires_in_s"], "held_s" in row and lan.now + row["held_s"]))
     assert len(ends) >= 2 * len(lan.running())
     return ends
@@ -160,21 +161,53 @@ def test_a_restarted_server_learns_the_end_from_its_partner(lan, granter, restar
     assert_shortened(lan, ends_at)
 
 
-@either_granter
-def test_the_end_of_a_reserved_address_outlasts_restarts_although_only_one_server_holds_it_longer(lan, granter):
-    """Outside the ranges, a binding's term is never lowered, and so the partner keeps the former end."""
+def reserve(lan):
+    """Move the device to a reserved address outside the range."""
     lan.servers[0].ask("config-apply", toml='subnet = [{ network = "10.0.0.0/24", ranges = "10.0.0.130-10.0.0.250" }]')
     lan.servers[0].ctl("reserve", DEVICE, "10.0.0.20")
     lan.pass_time(5)
     lan.set_lease_time(LEASE_S)
     assert lan.boot(1) or lan.boot(1)
     lan.run_for(60)
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("seed", range(8))
+def test_all_lists_have_the_devices_end_after_any_renewals_edits_and_restarts(lan, seed):
+    rng = random.Random(seed)
+    if seed % 2:
+        reserve(lan)
+    lease_s = LEASE_S
+    for _ in range(10):
+        if rng.random() < 0.4:
+            lease_s = rng.choice([SHORT_S, 900, LEASE_S])
+        lan.set_lease_time(lease_s)  # also after a restart, whose shared configuration lacks it
+        at = rng.choice([0, 1, None])
+        (granted_s,) = lan.renew([1]) if at is None else lan.renew_by_unicast([1], at)
+        ends_at = lan.now + granted_s
+        lan.run_for(20)
+        if rng.random() < 0.3:
+            number = rng.randrange(2)
+            lan.stop(number)
+            lan.start(number)
+            lan.manage_anew(number)
+        lan.pass_time(2)
+        ends = [end for end, _ in listed(lan)]
+        assert ends == pytest.approx([ends_at] * len(ends), abs=5)
+        lan.run_for(rng.choice([0, granted_s / 3]))
+
+
+@either_granter
+def test_the_end_of_a_reserved_address_outlasts_restarts_although_only_one_server_holds_it_longer(lan, granter):
+    """Outside the ranges, a binding's term is never lowered, and so the partner keeps the former end."""
+    reserve(lan)
     assert lan.renew_by_unicast([1], granter) == {LEASE_S}
     shorten(lan, granter)
     lan.run_for(SHORT_S / 2)
     assert lan.renew_by_unicast([1], granter) == {SHORT_S}
     ends_at = lan.now + SHORT_S
     lan.run_for(30)  # a rejoining server is sent the latest renewals anyway
+    assert all(end == pytest.approx(ends_at, abs=3) for end, _ in listed(lan))
     for number in (1 - granter, granter, 1 - granter):
         lan.stop(number)
         lan.start(number)
@@ -265,6 +298,15 @@ def test_a_peer_lists_the_end_if_only_the_granter_knows_it(lan, granter, monkeyp
     (peer,) = [server for server in lan.servers if server.ask("leases", copies=True)["leases"]]
     (row,) = peer.json("leases")["clients"]
     assert lan.now + row["expires_in_s"] == pytest.approx(ends_at, abs=3)
+
+
+@either_granter
+def test_a_peer_lists_the_owners_later_renewal_before_it_is_replicated(lan, granter):
+    lan.renew_by_unicast([1], granter)
+    lan.run_for(100)
+    lan.renew_by_unicast([1], 1 - granter)
+    (peer,) = [server for server in lan.servers if server.ask("leases", copies=True)["leases"]]
+    assert peer.json("leases")["clients"][0]["expires_in_s"] > LEASE_S - 10
 
 
 @either_granter

@@ -129,8 +129,9 @@ class ClientList:
         report = client.client
         seen = _sighting(client)
         here = inspect.sighting(report.address)
-        # A replica that renews a lease tells the owner only after a while.
-        replica = inspect.record(report.address) if _is_later(here, seen) else None
+        # A replica that renews a lease tells the owner only after a while, and the owner may hold the address longer.
+        is_own_grant = inspect.was_last_granted_here(report.address) and not _is_later(seen, here)
+        replica = inspect.record(report.address) if is_own_grant or _is_later(here, seen) else None
         is_running = replica is not None and replica.state == report.state == "leased"
         if replica is not None and is_running and replica.identity == self._lease(client).identity:
             return replica, here
@@ -257,8 +258,7 @@ class ClientList:
             name = client.client.name
             owner = self._owner(client, now)
         lease = self._lease(source)
-        # An owner that runs a version before 0.13 does not report what this node has granted.
-        if isinstance(source, ReportedLease) and not inspect.was_last_granted_here(lease.address):
+        if isinstance(source, ReportedLease):
             end = shortened_end_of(source.client, source.at)
         else:
             end = inspect.shortened_end(lease)
