@@ -120,10 +120,12 @@ def _gauges(status: replies.Status) -> RenderableType:
             text("blocks", "dim"), _bar(taken, pool["blocks"], blocks["ours"]),
             text(f"{count(blocks['ours'])} ours, {count(taken)} of {count(pool['blocks'])} taken"),
         )  # fmt: skip
-    apart = withheld(status["addresses"]) if "addresses" in status else 0
+    apart = {"leases": withheld(status["addresses"]) if "addresses" in status else 0}
+    if ipv6:
+        apart["IPv6"] = withheld(ipv6["addresses"]) + withheld(ipv6["prefixes"])
     for name, (leased, leases, free) in families.items():
         used = leased + leases["offered"]
-        rest = f", {count(apart)} withheld" if apart and name == "leases" else ""
+        rest = f", {count(apart[name])} withheld" if apart[name] else ""
         result.add_row(
             text(name, "dim"), _bar(used, used + free, used),
             text(f"{count(leased)} leased, {count(free)} free{rest}, {count(leases['waiting'])} waiting"),

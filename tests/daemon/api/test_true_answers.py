@@ -10,10 +10,12 @@ import pytest
 
 from ddhcp.core import dotted
 from ddhcp.core import events as e
+from ddhcp.ctl import top
 from ddhcp.daemon.api import latest_leases
 from ddhcp.dhcp import constants as c
 from support import virtual_lan
 from support.managed_lan6 import NAMES, ManagedLan6
+from support.rendering import rendered
 from support.virtual_lan import mac
 
 DEVICE = mac(1).hex(":").upper()
@@ -80,6 +82,13 @@ def test_a_dead_server_does_not_serve_the_subnet(lan):
     assert about_subnet() == "attic (10.0.0.2), cellar (10.0.0.3)."
     lan.kill(1)
     assert about_subnet() == "attic (10.0.0.2). Missing: cellar (10.0.0.3)."
+
+
+def test_top_shows_a_dead_servers_share_of_both_families_apart(lan):
+    assert lan.boot(1)
+    assert lan.client().boot()
+    lan.kill(1)
+    assert rendered(top._gauges(lan.servers[0].ask("status"))).count("withheld") == 2
 
 
 def test_explain_gives_the_dns_name_or_its_holder(lan):
