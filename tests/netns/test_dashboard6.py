@@ -32,14 +32,15 @@ def test_a_shortened_lease_is_shown_with_its_end_and_then_as_expired(tmp_path, m
         lan.set_lease_time(240)
         assert lan.renew_by_unicast([1], 1) == {240}
         browser = resources.enter_context(chromium())
-        steps = ((10, "leased", r"3m \d+s left"), (240, "expired", r"ended \d+s ago"))
-        for wait_s, state, until in steps:
+        steps = ((10, "leased", r"3m \d+s left", r"3m \d+s left"), (240, "expired", "expired", r"ended \d+s ago"))
+        for wait_s, state, in_list, on_page in steps:
             lan.pass_time(wait_s)
             with visit(browser, f"http://127.0.0.1:{lan.servers[0].serve_http()}/#token={TOKEN}") as page:
                 go(page, "devices")
+                expect(device_row(page, address)).to_contain_text(re.compile(in_list))
                 expect(device_row(page, address).locator(".state")).to_have_text(state)
                 go(page, f"devices/{address}")
-                expect(page.locator("#leases")).to_contain_text(re.compile(f"{state}.*{until}"))
+                expect(page.locator("#leases")).to_contain_text(re.compile(f"{state}.*{on_page}"))
 
 
 def test_a_device_has_one_row_for_both_families_and_its_prefix_is_managed(tmp_path, monkeypatch):
