@@ -270,7 +270,9 @@ def test_a_database_of_the_sixth_release_loads_completely(dump: str, tmp_path: P
 
 
 @pytest.mark.parametrize("dump", ["store.sql", "store-stopped.sql", "store-partner-down.sql"])
-@pytest.mark.parametrize("release", ["4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc"])
+@pytest.mark.parametrize(
+    "release", ["4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"]
+)
 def test_a_database_of_format_11_loads_with_its_ledger(release: str, dump: str, tmp_path: Path) -> None:
     path = restore(f"{release}/{dump}", tmp_path)
     with closing(sqlite3.connect(path)) as db:
@@ -287,7 +289,9 @@ def test_a_database_of_format_11_loads_with_its_ledger(release: str, dump: str, 
         assert (partner.loss is not None) == (dump == "store-partner-down.sql")
 
 
-@pytest.mark.parametrize("release", ["4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc"])
+@pytest.mark.parametrize(
+    "release", ["4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"]
+)
 def test_a_backup_of_format_1_unpacks_completely(release: str, tmp_path: Path) -> None:
     """The backup was made after a rotation, whose former key is recorded too."""
     assert backup_file.unpack(PROMISES / release / "backup.tar.gz", tmp_path).server == "attic"
@@ -305,7 +309,7 @@ def test_the_file_of_known_devices_loads_completely() -> None:
     assert (waiting[0].id, waiting[0].address) == ("4E:33:09:D8:0C:FE", "192.168.1.132")
 
 
-@pytest.mark.parametrize("release", ["111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc"])
+@pytest.mark.parametrize("release", ["111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"])
 def test_the_small_files_load_completely(release: str) -> None:
     devices, names, alerts = (PROMISES / f"{release}/store.{kind}" for kind in ("devices", "names", "alerts"))
     assert sum(map(len, known_devices.load(devices))) == len(devices.read_text().splitlines())
@@ -324,7 +328,7 @@ def test_appended_name_holders_load_completely() -> None:
 
 
 @pytest.mark.parametrize(
-    "release", ["32aa08c1", "4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc"]
+    "release", ["32aa08c1", "4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"]
 )
 def test_the_shared_configuration_of_the_lived_in_pair_loads_completely(release: str, tmp_path: Path) -> None:
     shutil.copy(PROMISES / release / "store.config", tmp_path)

@@ -1,6 +1,6 @@
 """ddhcp: a highly available, distributed DHCPv4 and DHCPv6 server."""
 
-__version__ = "0.13.0"
+__version__ = "0.14.0"
 
 
 def build() -> str:

@@ -22,6 +22,7 @@ COMMITS = {
     "0.10.0": "7769a99d",
     "0.11.0": "9d68fe54",
     "0.12.0": "7e7a12fc",
+    "0.13.0": "057f641e",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
