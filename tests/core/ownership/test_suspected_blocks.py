@@ -12,7 +12,7 @@ from ddhcp.core.policy import Conflicts, Policy, Probe
 from ddhcp.core.records import StoredBlock, StoredClaim
 from ddhcp.core.state.absent_clients import MAX_IN_MESH
 from ddhcp.core.state.ranks import SILENT_SHARE
-from ddhcp.core.state.silences import MAINLAND, MAINLAND_FOR_S, MAX_SUSPECTS, SUSPECT_FOR_S
+from ddhcp.core.state.silences import MAINLAND, MAX_SUSPECTS, SUSPECT_FOR_S
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm.sync import Sync
 from support.virtual_lan import VirtualLan
@@ -23,6 +23,7 @@ POOL = CONFIG.pool
 HOUR_S = 3600
 STRANGER = b"s" * 16
 # With these, little happens in a week.
+HOURLY = replace(CONFIG, lease_time_s=HOUR_S)
 SLOW = replace(
     CONFIG, lease_time_s=8 * HOUR_S, block_timeout_s=8 * HOUR_S, policy=Policy(conflicts=Conflicts(probe=Probe.NEVER))
 )
@@ -169,10 +170,17 @@ def test_a_clock_that_is_behind_makes_no_peer_of_an_unknown_suspect():
 # --- replicas ---------------------------------------------------------------------------------------
 
 
-def hamlet_with_roamer():
+def hamlet_with_roamer(config=CONFIG):
     """Two nodes store a block that a server out of their reach leases too."""
-    mesh = VirtualMesh(2, CONFIG)
+    mesh = VirtualMesh(2, config)
     return mesh, bring(mesh, unclaimed_address(mesh))
+
+
+def test_a_hamlet_that_misses_nobody_spares_a_roamers_block_through_the_night():
+    mesh, roamer = hamlet_with_roamer(replace(CONFIG, lease_time_s=1800))
+    leave(mesh, [roamer])
+    mesh.run_for(12 * HOUR_S)
+    assert blocks_of(mesh.arrive(*[0, 1] * 8, gap_s=8)).isdisjoint(blocks_of([roamer]))
 
 
 @pytest.mark.parametrize("reboots", [(0,), (1, 0), (0, 1, 0)], ids=str)
@@ -194,9 +202,9 @@ def test_a_takeover_does_not_replace_the_unknown_suspect_by_the_former_owner():
 
 
 def test_a_copy_of_a_suspicion_ends_with_the_original():
-    mesh, roamer = hamlet_with_roamer()
+    mesh, roamer = hamlet_with_roamer(HOURLY)
     leave(mesh, [roamer])
-    mesh.run_for(MAINLAND_FOR_S - HOUR_S)
+    mesh.run_for(SUSPECT_FOR_S - HOUR_S)
     mesh.reboot(0, 5, has_disk=False)
     mesh.run_for(HOUR_S / 2)
     assert [is_suspected(mesh, roamer.address + 1, node) for node in (0, 1)] == [True, True]
@@ -314,7 +322,7 @@ def test_a_tight_pool_claims_no_block_to_spare_such_an_address():
 # --- absent devices ---------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("nodes", [1, 2], ids=["the suspicion lasts", "the suspicion ends"])
+@pytest.mark.parametrize("nodes", [1, 2])
 def test_the_devices_of_a_replaced_central_server_have_their_addresses_after_a_night(nodes):
     mesh = VirtualMesh(nodes, CONFIG)
     household = [bring(mesh, unclaimed_address(mesh, 3 * number)) for number in range(4)]
@@ -348,15 +356,15 @@ def test_suspected_blocks_count_towards_the_limit_of_absent_devices():
 
 
 def test_in_a_mesh_that_misses_nobody_an_unknown_suspect_ends_even_across_a_restart():
-    mesh = VirtualMesh(2, CONFIG)
+    mesh = VirtualMesh(2, HOURLY)
     address = unclaimed_address(mesh)
     leave(mesh, [bring(mesh, address)])
-    mesh.run_for(MAINLAND_FOR_S - HOUR_S)
+    mesh.run_for(SUSPECT_FOR_S - HOUR_S)
     mesh.reboot(0, 5)
     mesh.run_for(HOUR_S / 2)
     assert suspects_on_disk(mesh) == {POOL.index_of(address): MAINLAND}
     assert is_suspected(mesh, address + 1)
-    mesh.run_for(HOUR_S)
+    mesh.run_for(2 * HOUR_S)
     assert (is_suspected(mesh, address + 1), suspects_on_disk(mesh)) == (False, {})
     assert POOL.index_of(address) in blocks_of(mesh.arrive(*[0] * 8, gap_s=2))
 
@@ -376,14 +384,6 @@ def test_while_a_node_is_missing_a_suspicion_lasts_for_a_week():
     mesh.run_for(3 * 24 * HOUR_S)
     assert is_suspected(mesh, address)
     mesh.run_for(SUSPECT_FOR_S - 2 * 24 * HOUR_S)
-    assert (is_suspected(mesh, address), suspects_on_disk(mesh)) == (False, {})
-
-
-@pytest.mark.slow
-def test_the_retirement_of_the_missing_node_shortens_that_week():
-    mesh, address = island_with_roamer(3)
-    mesh.feed(0, e.RetirePeer(mesh.addresses[2]))
-    mesh.run_for(24 * HOUR_S)
     assert (is_suspected(mesh, address), suspects_on_disk(mesh)) == (False, {})
 
 

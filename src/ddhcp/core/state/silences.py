@@ -33,7 +33,6 @@ MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, w
 MAX_SUSPECTS: Final = 4  # per block; the earliest stay, since they are the least likely to be heard soon
 NOTICE_S: Final = 1  # a relayed claim of this length closes no block, and only names a silent node that may use it
 TOLD_FOR_S: Final = 86400.0  # for this long after a node fell silent, starting nodes are told which blocks it had
-MAINLAND_FOR_S: Final = 6 * 3600.0  # in a mesh that misses nobody; the address then came from a server that is gone
 SUSPECT_FOR_S: Final = 7 * 86400.0  # as long as the status misses a node, and the operator can retire it
 REVIEW_EVERY_S: Final = 600.0  # between two searches for suspicions that have ended
 
@@ -164,13 +163,13 @@ class Silences:
     def end_suspicions(self, now: float) -> list[BlockIndex]:
         """Forget the suspects that were heard, retired or given up, and return their blocks.
 
-        A node that hears nobody is likely the one that is cut off, so it gives nobody up. ``MAINLAND`` cannot be
-        heard, but a mesh that misses a node may also lack others that it has never met.
+        A node that hears nobody is likely the one that is cut off, so it gives nobody up.
         """
         if now < self._reviewed_at + REVIEW_EVERY_S:
             return []
         self._reviewed_at = now
-        given_up_before = self._given_up_before(now)
+        hears_peer = any(Peers.is_alive(peer, now) for peer in self._peers)
+        given_up_before = now - SUSPECT_FOR_S if hears_peer else LONG_AGO
         changed = []
         for index, before in list(self._suspicions.items()):
             left = [(node, at) for node, at in self.suspects(index) if at > given_up_before]
@@ -180,12 +179,6 @@ class Silences:
             if not left:
                 del self._suspicions[index]
         return changed
-
-    def _given_up_before(self, now: float) -> float:
-        if not any(Peers.is_alive(peer, now) for peer in self._peers):
-            return LONG_AGO
-        misses_node = any(node != MAINLAND for index in self._suspicions for node, _ in self.suspects(index))
-        return now - (SUSPECT_FOR_S if misses_node else MAINLAND_FOR_S)
 
     def may_return_to_classic(self, index: BlockIndex, now: float) -> bool:
         """Return whether a block's silent former owner is a classic node, which may only be cut off.
