@@ -13,6 +13,7 @@ import pytest
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS
 from ddhcp.settings import parse, schema
+from support.mesh_guide import firmware_file
 
 ROOT = Path(__file__).resolve().parent.parent
 CONFIGURATION = re.compile(r"^```toml\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -41,6 +42,14 @@ def test_each_event_is_documented_with_its_fields() -> None:
 def test_configuration_examples_are_valid(text: str) -> None:
     settings = parse(text.encode(), "page.md")
     node_config(settings, settings[schema.NETWORK_SETTING] or IPv4Network("10.0.0.0/24"))
+
+
+@pytest.mark.parametrize(
+    "text", [firmware_file(), (ROOT / "packaging/examples/mesh.toml").read_text()], ids=["image", "example"]
+)
+def test_the_files_for_a_mesh_give_leases_that_a_sleeping_iphone_renews(text: str) -> None:
+    settings = parse(text.encode(), "mesh.toml")
+    assert node_config(settings, settings[schema.NETWORK_SETTING]).lease_time_s == 1800
 
 
 def test_the_index_links_every_page() -> None:
