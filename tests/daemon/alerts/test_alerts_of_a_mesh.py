@@ -13,18 +13,21 @@ from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.settings import parse
-from support.api_host import Host, problem_names
+from ddhcp.swarm import SwarmCodec, UpdateClaim
+from support.api_host import CLASSIC, Host, problem_names
+from support.swarm_helpers import STRONGER
 from support.virtual_mesh import MESH, VirtualMesh
 
 NODES = 7
 DEAD = 5
+HOME = (MESH.pool.prefix, MESH.pool.prefix_len, MESH.pool.block_size)
 
 
 class Village:
     """A mesh whose ``senders`` have a URL for alerts."""
 
-    def __init__(self, directory, monkeypatch, senders=range(NODES)):
-        self.mesh, self.inbox, self.hosts = VirtualMesh(NODES, replace(MESH, replicas=NODES - 1)), [], {}
+    def __init__(self, directory, monkeypatch, senders=range(NODES), **changes):
+        self.mesh, self.inbox, self.hosts = VirtualMesh(NODES, replace(MESH, replicas=NODES - 1, **changes)), [], {}
         monkeypatch.setattr(service, "deliver", lambda jobs: [self.inbox.append(x.title) or "" for _, x in jobs])
         self.urls = directory / "urls"
         self.urls.touch(0o600)
@@ -44,17 +47,17 @@ class Village:
         )
         host.api.health.alerts.configure(parse(f'alerts.url-file = "{self.urls}"'.encode(), "mesh.toml"))
 
-    def wait(self, seconds):
+    def wait(self, seconds, step_s=100):
         """Let time pass, and return the titles of the new messages."""
         self.inbox.clear()
-        for _ in range(seconds // 100):
-            self.mesh.run_for(100)
+        for _ in range(seconds // step_s):
+            self.mesh.run_for(step_s)
             for number in self.hosts.keys() - self.mesh.stopped:
                 self.hosts[number].api.health.alerts.run(self.mesh.now)
         return list(self.inbox)
 
     def reporters(self, titles):
-        assert all("Server unreachable" in title for title in titles)
+        assert not any("Resolved" in title for title in titles)
         return sorted(number for title in titles for number in self.hosts if f" n{number}:" in title)
 
 
@@ -88,13 +91,56 @@ def test_nodes_that_die_together_are_all_reported(tmp_path, monkeypatch):
     assert sorted(each.subject for each in alerts) == ["n2", "n3", "n4"]
 
 
-def test_a_node_that_restarts_does_not_report_an_earlier_death_anew(tmp_path, monkeypatch):
+def test_a_node_that_stays_off_after_a_power_cut_is_reported(tmp_path, monkeypatch):
+    village = Village(tmp_path, monkeypatch)
+    village.wait(100)
+    village.mesh.stopped.update(range(NODES))
+    village.mesh.run_for(300)
+    for number in set(range(NODES)) - {DEAD}:
+        village.mesh.restart(number)
+        village.attach(number)
+    assert village.reporters(village.wait(200)) == [0, 1, 6]
+
+
+def test_a_restart_reports_no_classic_node_that_is_yet_to_be_heard(tmp_path, monkeypatch):
     village = Village(tmp_path, monkeypatch, senders=[0])
-    village.mesh.stopped.add(DEAD)
+    village.mesh.feed(0, e.SwarmReceived(SwarmCodec(STRONGER, *HOME).update_claim([(77, 60)]), CLASSIC, True))
+    village.mesh.run_for(10)
     village.mesh.restart(0)
     village.attach(0)
-    assert village.wait(1000) == []
+    village.wait(20, step_s=20)
     assert "nodes-missing" in problem_names(village.hosts[0])
+    assert village.wait(80, step_s=20) == []
+
+
+def silence_after_announcement(village, number):
+    """Run until a node announces its claims, and cut it off from then on."""
+    mesh = village.mesh
+    mesh.take_packets()
+    while not any(each.sender == number and isinstance(each.message, UpdateClaim) for each in mesh.take_packets()):
+        village.wait(20, step_s=20)
+    mesh.split(number)
+
+
+def test_a_death_is_reported_after_one_missed_announcement_by_a_node_without_copies(tmp_path, monkeypatch):
+    village = Village(tmp_path, monkeypatch, senders=[0], lease_time_s=1800)
+    silence_after_announcement(village, DEAD)
+    assert village.reporters(village.wait(13 * 60, step_s=20)) == [0]
+    village.wait(600, step_s=20)
+    requests = [each for each in village.mesh.take_packets() if each.receiver == DEAD]
+    assert len(requests) == 6
+
+
+def test_a_node_that_answers_after_a_lost_announcement_is_not_reported(tmp_path, monkeypatch):
+    village = Village(tmp_path, monkeypatch, senders=[0], lease_time_s=1800)
+    answering = Host(village.mesh, DEAD).api.cluster
+    village.mesh.on_memo = lambda number, memo: number == DEAD and answering.receive(memo, village.mesh.now)
+    silence_after_announcement(village, DEAD)
+    while all(each.state == "up" for each in village.hosts[0].api.health.mesh().members):
+        village.wait(20, step_s=20)
+    assert village.wait(60, step_s=20) == []
+    village.mesh.split()
+    assert village.wait(1200, step_s=20) == []
 
 
 def test_a_server_tells_its_peers_whether_it_has_urls():

@@ -60,7 +60,7 @@ class Site:
         """Begin the alerts of servers anew from their files."""
         for number in numbers:
             server, path = self.lan.servers[number], self.directory / f"devices{number}"
-            health = SimpleNamespace(findings=list)
+            health = SimpleNamespace(findings=list, mesh=server.api.health.mesh)
             alerts = service.Alerts(server.node, health, server.log, None, run_inline, path, self.lan.time)
             evidence = server.api.cluster.evidence
             devices = new_devices.NewDevices(server.node, evidence, alerts, run_inline, path, self.lan.time)

@@ -33,7 +33,7 @@ from ..runtime.deferred import Deferred
 from . import saved_state
 from .delivery import Job, deliver
 from .destinations import NO_TOPIC, Destination, read_destinations, unambiguous_url
-from .episodes import NEW_DEVICE, Alert, Episodes, Key
+from .episodes import NEW_DEVICE, Alert, Episodes
 from .known_devices import NewDevice
 from .messages import compose, device_line, trial_message, with_impact_and_link
 from .outbox import Outbox
@@ -129,13 +129,11 @@ class Alerts:
             return
         self._look_at = now + LOOK_EVERY_S
         findings = [*self._health.findings(), *self._partners_down(now)]
-        left_to_others: set[Key] = set()
-        if any(each.name in ("peer-missing", "nodes-missing") for each in findings):
-            mesh = self._health.mesh()
-            own = mesh.to_report(self._node.inspect.address)
-            findings += self._missing_nodes(mesh, own)
-            others = {peer_label(x) for x in mesh.members if not x.is_partner}.difference(map(peer_label, own))
-            left_to_others = {("peer-missing", name) for name in others}
+        mesh = self._health.mesh()
+        own = mesh.to_report(self._node.inspect.address)
+        findings += self._missing_nodes(mesh, own)
+        others = {peer_label(x) for x in mesh.members if not x.is_partner}.difference(map(peer_label, own))
+        left_to_others = {("peer-missing", name) for name in others}
         changes = self._episodes.observe(findings, self._delay_s, now, time.time(), left_to_others)
         for alert in changes.all:
             self._report(alert)
@@ -168,7 +166,9 @@ class Alerts:
             if alert.name == "peer-missing" and alert.subject in missing:
                 yield finding(alert.name, alert.text, subjects=[alert.subject])
         for peer in to_report:
-            if peer.is_ours and not peer.is_partner:  # else it runs ddhcpd, or was missing before this node's start
+            # Of a node that was not heard since the start, only the stored name tells that it is no ddhcpd.
+            runs_ddhcp = bool(peer.name) if peer.is_ours is None else peer.is_ours
+            if runs_ddhcp and not peer.is_partner:
                 text = f"No contact with {peer_label(peer)}. {FINDINGS['nodes-missing'].remedy}"
                 yield finding("peer-missing", text, subjects=[peer_label(peer)])
 

@@ -32,6 +32,7 @@ from .key_rotation import KeyRotation
 from .lease_query import LeaseQuery, Target
 from .lease_responder import LeaseResponder
 from .requests import Replays, Requests, RoundTrips, TokenBucket
+from .roll_call import RollCall
 from .sightings_exchange import SightingsExchange
 
 WAIT_S: Final = 1.5  # for slow nodes in a lease query; the caller then asks again
@@ -65,6 +66,7 @@ class ClusterDispatcher:
         round_trips = RoundTrips()
         self.lease_query = LeaseQuery(self._targets, self._send, round_trips)
         self.lease_query6 = LeaseQuery(self._targets, self._send, round_trips, ipv6=True)
+        self.roll_call = RollCall(self._send)
         self.history = HistoryExchange(self._send, round_trips)
         self.evidence = Evidence(node, self._send, round_trips)
         self.rotation = KeyRotation(node, feed, self._send, round_trips)
@@ -305,8 +307,10 @@ class ClusterDispatcher:
         self._feed(e.SendMemo(m.write(message), address))
 
     def is_silent(self, peer: PeerView, now: float) -> bool:
-        """Return whether a peer has sent nothing since it missed a lease query. It need not be overdue yet."""
+        """Return whether a peer has sent nothing since it missed a lease query or a roll call."""
         heard_at = now - peer.heard_ago_s
+        if self.roll_call.is_silent(peer.address, heard_at, now):
+            return True
         return self.lease_query.is_silent(peer.address, heard_at) or self.lease_query6.is_silent(peer.address, heard_at)
 
     def reachable(self, now: float) -> list[NodeIdentity]:

@@ -1,4 +1,4 @@
-"""Decide which nodes belong to a mesh, and which of them are missing. This is for operators only, and sends nothing.
+"""Decide which nodes belong to a mesh, and which of them are missing. This is for operators only.
 
 A mesh has no list of members, so every node that has served clients counts, until it is retired or has been silent for
 a week. Failover partners alone are no mesh. Neither are sites with etcd, which need not hear each other.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from ...core import Node
@@ -34,6 +35,7 @@ class MeshNodes:
     """
 
     def __init__(self, node: Node, peers: Sequence[PeerView], cluster: ClusterDispatcher, now: float) -> None:
+        self._call_roll = partial(cluster.roll_call.ask, now=now)
         recent = [x for x in (*peers, *node.inspect.absent(now)) if x.has_served and x.silent_s < ABSENT_KEPT_S]
         others = [x for x in recent if not x.is_partner]
         if len(others) < len(recent):  # a server that replaces a partner learns of its predecessor, and never hears it
@@ -51,11 +53,15 @@ class MeshNodes:
         """Return the missing nodes about which this node, whose identity is ``own``, sends an alert.
 
         Of the running nodes that send alerts, the first few after a missing one report it, in the order of identities.
+        They also call the roll of a node that is only overdue, which counts as missing once it has not answered.
         """
         missing = {x.address for x in self.missing}
-        senders = sorted([own, *(x.address for x in self.members if x.sends_alerts and x.address not in missing)])
+        silent = {x.address: x for x in self.members if x.address in missing or x.state == "silent"}
+        senders = sorted([own, *(x.address for x in self.members if x.sends_alerts and x.address not in silent)])
         place = senders.index(own)
-        return [x for x in self.missing if (place - bisect(senders, x.address)) % len(senders) < REPORTERS]
+        own_part = [x for x in silent.values() if (place - bisect(senders, x.address)) % len(senders) < REPORTERS]
+        self._call_roll(x.address for x in own_part if x.reads_memos and not _is_lost(x))
+        return [x for x in own_part if x.address in missing]
 
     def as_json(self) -> replies.Mesh | None:
         """Return the status's "mesh" object, whose counts include this node."""
