@@ -115,6 +115,11 @@ def test_no_single_row_decides_which_column_has_the_names(rows: tuple[str, ...],
         (("MAC,nas", "MAC,tv", "Exported 2027-01-03"), ["nas", "tv"]),
         (("MAC,10.0.0.1", "MAC,10.0.0.2", "Exported,2027-01-04"), ["", ""]),
         (("MAC,10.0.0.1", "MAC,10.0.0.2", "04.01.2027,2027-01-04T10:00:00Z"), ["", ""]),
+        (("MAC,nas", "MAC,tv", "2026-12-04 09:00"), ["nas", "tv"]),
+        (("MAC,nas", "MAC,tv", "Exported,2026-12-04 09:00"), ["nas", "tv"]),
+        (("MAC,nas", "MAC,tv", "As of 04.12.2026"), ["nas", "tv"]),
+        (("MAC,nas", "MAC,tv", "2026. 12. 04."), ["nas", "tv"]),
+        (("MAC,nas", "MAC,tv", "04 Dec 2026,Page 1 of 1"), ["nas", "tv"]),
         (("name,mac", "nas,MAC", "Total,1"), ["nas"]),
         (("mac,client-id,name", "MAC,,nas", "Total"), ["nas"]),
     ],
@@ -128,6 +133,14 @@ def test_a_footer_is_left_out_and_named(rows: tuple[str, ...], names: list[str])
     "rows",
     [
         ("MAC,10.0.0.1,nas", "02:00:5e,,tv"),
+        ("MAC,nas", "02 00 5e 10 00,tv"),
+        ("MAC,nas", "O2 00 5e 10 00 02,tv"),
+        ("MAC,nas", "0200 5e10 000,tv"),
+        ("MAC,nas", "aa:bb:cc:dd:ee,tv"),
+        ("MAC,nas", "AABBCCDDEEF,tv"),
+        ("MAC,nas", "02:00:5e:10:00 (old),tv"),
+        ("MAC,10.0.0.1,nas", "2026-12-04 09:00,10.0.0.2,tv"),
+        ("MAC,10.0.0.1,nas", "unknown,10.0.12,tv"),
         ("MAC,10.0.0.1,nas", "unknown,10.0.0.2,tv"),
         ("MAC,10.0.0.1,nas", "unknown,10.0.0,tv"),
         ("MAC,10.0.0.1,nas", "unknown,,tv", "MAC,,radio"),
@@ -153,6 +166,24 @@ def test_a_device_with_a_bad_mac_address_is_no_footer(rows: tuple[str, ...]) -> 
 )
 def test_an_unused_address_or_ignore_is_named_with_its_row(rows: tuple[str, ...], cells: list[str]) -> None:
     assert read_reservations(numbered(*rows), "f.csv").ignored_cells == cells
+
+
+@pytest.mark.parametrize(
+    "time", ["2026-12-04 09:00", "04.12.2026 09.00", "04.12.26 09:00:00", "4 Dec 2026 09:00", "09:00 04.12.2026"]
+)
+@pytest.mark.parametrize("rows", ["{0},MAC,nas", "Exported,{0}\nname,mac\nnas,MAC", 'MAC,nas,"seen\n{0}"'])
+def test_a_time_with_twelve_digits_is_neither_mac_address_nor_name(rows: str, time: str) -> None:
+    sheet = read_reservations(numbered(rows.format(time)), "f.csv")
+    assert [(host["mac"], host["name"]) for host in sheet.hosts] == [(MAC, "nas")]
+    assert sheet.ignored_rows == []
+
+
+@pytest.mark.parametrize(
+    "text", ["20-26-12-04-09-00", "20 26 12 04 09 00", "20:26:12 04:09:00", "2026.1204.0900", "202612040900"]
+)
+def test_a_mac_address_without_letters_is_no_time(text: str) -> None:
+    (host,) = read_reservations(f"nas,{text}".encode(), "f.csv").hosts
+    assert host["mac"] == "20:26:12:04:09:00"
 
 
 def test_a_heading_makes_any_word_a_name() -> None:

@@ -71,9 +71,12 @@ _PLACEHOLDER = re.compile(
     r"[*?._/\u2013\u2014-]+|[(<\[]?(#?n/a|n\.a\.|none|null|unknown|no name)[)>\]]?", re.IGNORECASE
 )
 _MAC_IN_TEXT = re.compile(r"\b[0-9a-f]{2}([:-][0-9a-f]{2}){5}\b", re.IGNORECASE)
-# Any address or client identifier, even a mistyped one, but no word, count, date or sentence.
-_DATE = r"(\d{4}-\d\d-\d\d(T\S+)?|\d\d?[./-]\d\d?[./-]\d{4})$"
-_IDENTIFIER = re.compile(rf"(?!{_DATE})(?=.*\d)\S{{6,}}")
+_DAY = r"(\w{1,4}[./ -]){2}\d{1,4}"  # without a time beside it, this may be a mistyped address
+_TIME = r"\d\d?([:.]\d\d){1,2}"
+_DATE = re.compile(rf"{_DAY} {_TIME}|{_TIME} {_DAY}|\d{{4}}-\d\d-\d\d(T\S+)?|\d\d?[./-]\d\d?[./-]\d{{4}}")
+# An address or client identifier, even a mistyped one, but no word, count or sentence. It is one word with a digit,
+# begins with four evenly separated pairs, or consists of hexadecimal bytes with a letter.
+_IDENTIFIER = re.compile(r"(?i)(?=.*\d)\S{6,}|\w\w(\W+)\w\w(\1\w\w){2}\b.*|(?=.*[a-f])([0-9a-f]{2}\W*){3,}\w?")
 _JOINERS = "\u200c\u200d"  # invisible, but part of Persian words and of emoji
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
 # Where a formula may begin: at the start of a cell, and after any delimiter, since a program that splits at another
@@ -147,7 +150,7 @@ def read_reservations(data: bytes, source: str) -> Sheet:
 def _drop_useless_columns(columns: dict[str, int], rows: list[Row]) -> None:
     if "subnet" in columns and not any("/" in _cell(cells, columns["subnet"]) for _, cells in rows):
         del columns["subnet"]  # many spreadsheets have a mask or a VLAN's name there
-    if "client_id" in columns and all(read_mac(_cell(cells, columns["mac"])) for _, cells in rows):
+    if "client_id" in columns and all(_mac(_cell(cells, columns["mac"])) for _, cells in rows):
         del columns["client_id"]  # needed only by hosts without a MAC address
 
 
@@ -197,17 +200,21 @@ def _without_footer(layout: _Layout, rows: list[Row]) -> list[Row]:
 
 
 def _may_be_device(layout: _Layout, cells: list[str]) -> bool:
-    columns = [column for name, column in layout.columns.items() if name in ("mac", "client_id", "address")]
-    return _has_mac(cells) or any(_IDENTIFIER.fullmatch(_cell(cells, column)) for column in columns)
+    texts = [_cell(cells, column) for name, column in layout.columns.items() if name in ("mac", "client_id", "address")]
+    return _has_mac(cells) or any(_IDENTIFIER.fullmatch(text) and not _DATE.fullmatch(text) for text in texts)
 
 
 def _cell(cells: Sequence[str], column: int) -> str:
     return cells[column] if column < len(cells) else ""
 
 
+def _mac(text: str) -> bytes | None:
+    """Parse a MAC address. 192.168.100.200 and 2026-12-04 09:00 also have twelve digits, but are none."""
+    return None if read_ipv4(text) or _DATE.fullmatch(text.strip()) else read_mac(text)
+
+
 def _has_mac(cells: list[str]) -> bool:
-    """Return whether a row mentions a MAC address. An IP address such as 192.168.100.200 also has twelve digits."""
-    return any(_MAC_IN_TEXT.search(cell) or (read_mac(cell.lstrip("#")) and not read_ipv4(cell)) for cell in cells)
+    return any(_MAC_IN_TEXT.search(cell) or _mac(cell.lstrip("#")) for cell in cells)
 
 
 def _shortened(names: list[str]) -> list[str]:
@@ -291,7 +298,7 @@ def _find_table(text: str, source: str) -> tuple[_Layout, list[Row], list[int]]:
 
 def _has_swallowed_rows(cell: str) -> bool:
     """Return whether a cell has several lines and a MAC address, as after a quote that is never closed."""
-    return "\n" in cell and any(map(read_mac, re.split(f"[\n{_DELIMITERS}]", cell)))
+    return "\n" in cell and any(map(_mac, re.split(f"[\n{_DELIMITERS}]", cell)))
 
 
 def _is_data(row: Row, layout: _Layout) -> bool:
@@ -379,9 +386,9 @@ def _field_of(cell: str) -> str | None:
     """Return the field that a cell looks like. An empty cell may be a missing name."""
     if _is_address(cell):
         return "address"
-    if read_mac(cell):
+    if _mac(cell):
         return "mac"
-    return None if _NO_NAME.fullmatch(cell) or read_seconds(cell) else "name"
+    return None if _NO_NAME.fullmatch(cell) or _DATE.fullmatch(cell) or read_seconds(cell) else "name"
 
 
 def _host(fields: Mapping[str, str]) -> dict[str, Any]:
@@ -409,8 +416,8 @@ def _host(fields: Mapping[str, str]) -> dict[str, Any]:
 
 def _identifiers(text: str, client_id: str) -> dict[str, object]:
     """Read the cell ``text`` as MAC addresses, or else fall back on the cell ``client_id``. Raises ValueError."""
-    parts = [text] if read_mac(text) else re.findall(r"[^\s,;]+", text)
-    macs = [mac.hex(":") for each in parts if not read_ipv4(each) and (mac := read_mac(each))]
+    parts = [text] if _mac(text) else re.findall(r"[^\s,;]+", text)
+    macs = [mac.hex(":") for each in parts if (mac := _mac(each))]
     if macs and len(macs) == len(parts):
         return _device(macs)
     is_identifier_meant = bool(client_id) and text in ("", client_id)  # a column "Client ID" may serve as both
