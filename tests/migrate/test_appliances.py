@@ -340,6 +340,16 @@ def test_routeros_static_leases(tmp_path: Path) -> None:
     assert last_byte(result.offered_options(mac="02:00:5e:10:00:24")) >= 200
 
 
+@pytest.mark.parametrize(
+    ("identifiers", "matched"), [(["work"], [30, 30]), (["77:6f:72:6b"], [30]), (["work", "0:77:6f:72:6b"], [30, 31])]
+)
+def test_routeros_text_identifier(tmp_path: Path, identifiers: list[str], matched: list[int]) -> None:
+    leases = "".join(f"add address=10.0.0.{n} client-id={each}\n" for n, each in enumerate(identifiers, 30))
+    result = run(tmp_path, f"{ROUTEROS}/ip dhcp-server lease\n{leases}")
+    offered = [last_byte(result.offered_options({61: each})) for each in (b"work", b"\0work")]
+    assert [each for each in offered if each < 100] == matched
+
+
 @pytest.mark.parametrize(("disabled", "resolver"), [("no", "10.0.0.254"), ("yes", None)])
 def test_routeros_address_on_a_bridge_port(tmp_path: Path, disabled: str, resolver: str | None) -> None:
     text = ROUTEROS.replace('254/24 interface="a bridge"', "254/24 interface=ether3")

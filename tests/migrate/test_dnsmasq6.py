@@ -113,6 +113,14 @@ def test_one_line_makes_one_host_for_both_families(tmp_path: Path) -> None:
     assert (offer["address"], offer["lease-time"]) == ("10.1.0.5", "7200")
 
 
+@pytest.mark.parametrize("identifier", ["work", "77:6f:72:6b"])
+def test_a_text_identifier_matches_after_a_zero_byte_in_dhcpv4_only(tmp_path: Path, identifier: str) -> None:
+    result = dnsmasq(tmp_path, f"{RANGE4}{RANGE}dhcp-host=id:{identifier},10.1.0.5,[::5]")
+    offers = [result.offered_options({61: each}) for each in (b"work", b"\0work", b"\1work")]
+    assert [each["address"] == "10.1.0.5" for each in offers] == [True, True, False]
+    assert result.document["reservation"][0]["duid"] == "77:6f:72:6b"
+
+
 def test_a_host_is_known_only_in_the_families_of_its_addresses(tmp_path: Path) -> None:
     hosts = f"dhcp-host={MAC},10.1.0.5\ndhcp-host=02:00:5e:00:00:02,[2001:db8:1::6]\ndhcp-host=02:00:5e:00:00:03\n"
     result = dnsmasq(tmp_path, f"{RANGE4}{RANGE}{hosts}dhcp-ignore=tag:!known")

@@ -80,6 +80,7 @@ class RouterOs:
         self._servers = [_Server(each, export.addresses(each.text("interface"))) for each in export.entries[SERVERS]]
         self._pooled_leases = [each for each in export.entries[LEASES] if _pool_of(each)]
         self._leases_by_mac = Counter(map(_device, export.entries[LEASES]))
+        self._client_ids = {client_id(each.text("client-id")) for each in export.entries[LEASES]}
         self._subnets: dict[Subnet, _Origin] = {}
 
     def read(self) -> None:
@@ -260,7 +261,7 @@ class RouterOs:
         servers = [each for each in self._servers if name in each.names]
         if not servers:
             raise ValueError("the lease's server is switched off, or not in the file")
-        host = _host_with_identifiers(record)
+        host = self._host_with_identifiers(record)
         rules = self._options.of_entry(record, None)
         if host.client_ids and self._leases_by_mac[_device(record)] > 1:
             host.macs = []  # only the client identifier tells this device's leases apart
@@ -288,14 +289,15 @@ class RouterOs:
             raise ValueError("the address is in no server's subnet")
         return self._add_subnet(candidates[0], address)
 
-
-def _host_with_identifiers(lease: Record) -> Host:
-    host = Host(lease.location, label=readable(lease.text("comment")))
-    host.macs = [mac for mac in map(mac_address, lease.items("mac-address")) if any(mac)]
-    identifier = client_id(lease.text("client-id"))
-    if identifier and identifier[1:] not in host.macs:  # a type byte and the MAC address would add nothing
-        host.client_ids = [identifier]
-    return host
+    def _host_with_identifiers(self, lease: Record) -> Host:
+        host = Host(lease.location, label=readable(lease.text("comment")))
+        host.macs = [mac for mac in map(mac_address, lease.items("mac-address")) if any(mac)]
+        identifier = client_id(lease.text("client-id"))
+        if identifier and identifier[1:] not in host.macs:  # a type byte and the MAC address would add nothing
+            host.client_ids = [identifier]
+            if identifier == octets(lease.text("client-id")):  # a text, which dhcpcd sends after a zero byte
+                host.client_ids += {b"\0" + identifier} - self._client_ids
+        return host
 
 
 def _device(lease: Record) -> tuple[str, str]:

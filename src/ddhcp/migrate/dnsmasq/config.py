@@ -505,6 +505,8 @@ class Dnsmasq:
         # A host with addresses applies only in their families (dhcp-common.c, is_config_in_context).
         if subnets6 and (addresses6 or not host.address):
             self.model.dhcp6.hosts.append(host6(host, addresses6, subnets6))
+        # dhcpcd sends a text after a zero byte. dnsmasq accepts both forms in DHCPv4 (find_config_match).
+        host.client_ids += [b"\0" + each for each in host.client_ids if min(each, default=0) >= ord(" ")]
         if host.address or not addresses6:
             self.model.hosts.append(host)
         if host.address and self._service.stated_domains:
