@@ -33,6 +33,7 @@ config host
 option name nas
 option mac 02:00:5e:00:00:01
 option ip 10.1.0.23
+option duid 0003000102005e0000aa
 config host
 option name printer
 option duid {DUID}%1
@@ -107,3 +108,54 @@ def test_of_a_providers_60_the_first_64_is_served_and_the_loss_is_named(tmp_path
     got = result.gets(mac="02:00:5e:00:00:01")
     assert (got["held"], got["dns-servers"]) == (["2001:db8:0:10::23"], "2001:db8:0:10::1")
     assert len(result.noted('prefix-pools = [{ prefix = "::/60", length = 62 }]')) == delegates
+
+
+GUEST = (
+    "config interface guest\noption device eth1\noption ipaddr 10.2.0.1/24\noption ip6assign 64\noption ip6hint 20\n"
+)
+
+
+def two_networks(directory: Path, more: str, *, provider: str = "", guests: str = "server") -> Imported6:
+    """Import the hosts nas and plug, which have the last number 20 in two networks, and the option ``more``."""
+    dhcp = f"config dhcp lan\noption dhcpv6 server\nconfig dhcp guest\noption dhcpv6 {guests}\n"
+    for n, name in enumerate(("nas", "plug"), 1):
+        dhcp += f"config host\noption name {name}\noption mac 02:00:5e:00:00:0{n}\noption ip 10.{n}.0.20\n"
+        dhcp += f"{more.format(n)}\n"
+    return Imported6(directory, {"dhcp": dhcp, "network": NETWORK + GUEST + provider}, LAN)
+
+
+def reserved(result: Imported6) -> list[tuple[str, str, object]]:
+    return [(each["hostname"], each["mac"][-1], each["address"]) for each in result.document["reservation"]]
+
+
+@pytest.mark.parametrize(("guests", "noted"), [("server", ["nas", "plug"]), ("disabled", ["nas"])])
+def test_a_host_without_duid_or_hostid_gets_no_ipv6_reservation(tmp_path: Path, guests: str, noted: list[str]) -> None:
+    result = two_networks(tmp_path, "", provider=PROVIDER, guests=guests)
+    assert reserved(result) == [("nas", "1", "10.1.0.20"), ("plug", "2", "10.2.0.20")]
+    assert [note.partition(" ::20: ")[0] for note in result.noted("no duid or hostid")] == noted
+    result._own = ((int(IPv6Address("2001:db8::1")), 64),)
+    (address,) = result.gets(mac="02:00:5e:00:00:01")["held"]
+    assert IPv6Address(address) >= IPv6Address("2001:db8::100")
+
+
+@pytest.mark.parametrize("option", ["option hostid 20", "option duid 0003000102005e00000{}"])
+def test_an_ipv6_address_is_reserved_only_on_the_link_of_the_ipv4_address(tmp_path: Path, option: str) -> None:
+    result = two_networks(tmp_path, option)
+    assert reserved(result) == [
+        ("nas", "1", ["10.1.0.20", "fd00:1:0:10::20"]),
+        ("plug", "2", ["10.2.0.20", "fd00:1:0:20::20"]),
+    ]
+    assert not result.noted("::20")
+
+
+def test_hosts_of_two_links_do_not_share_the_suffix_of_a_providers_prefix(tmp_path: Path) -> None:
+    result = two_networks(tmp_path, "option hostid 20", provider=PROVIDER)
+    assert reserved(result) == [("nas", "1", ["10.1.0.20", "::20"]), ("plug", "2", "10.2.0.20")]
+    assert result.noted("plug ::20: not reserved")
+
+
+@pytest.mark.parametrize("ipv4", ["", "option ip 10.1.0.24"])
+def test_a_second_duid_shares_the_address_of_a_host(tmp_path: Path, ipv4: str) -> None:
+    second = f"config host\noption duid 0003000102005e0000bb\noption hostid 23\n{ipv4}"
+    result = Imported6(tmp_path, {"dhcp": DHCP + second, "network": NETWORK}, LAN, "eth0 fd00:1:0:10::1/60")
+    assert result.gets(duid="0003000102005e0000bb")["held"] == ["fd00:1:0:10::23"]

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, IPv6Interface, IPv6Network
 
 from ...core.ipv6.prefix import is_unique_local
@@ -59,6 +59,7 @@ class Odhcpd:
     interfaces: dict[str, Section]
     network_globals: Section
     device: Callable[[str], str]
+    _device_of_suffix: dict[IPv6Address, str] = field(default_factory=dict)
 
     def read(self) -> Iterator[tuple[Section, IPv6Address]]:
         """Add the subnets and hosts. Yield the sections that ddhcp takes over, each with an address on its link."""
@@ -232,14 +233,48 @@ class Odhcpd:
         host.duids = [server_duid.checked(parse_hex(each.partition("%")[0])) for each in section.words("duid")]
         if section.get("leasetime"):
             host.scopes[0].append(Rule(_LEASE, _seconds(section.get("leasetime"))))
+        if not (host.macs or host.duids):
+            return []
         # Without a hostid, the last number of the IPv4 address is read as hexadecimal.
         ipv4 = section.get("ip")
         host_id = section.get("hostid", ipv4.rpartition(".")[2] if is_address(ipv4) else "0")
         if host_id == "ignore":
             host.scopes[0].append(Rule(DENY, True))
         elif number := int(host_id.partition(":")[0] or "0", 16) % (1 << LINK_BITS):
-            host.addresses = reserved_addresses([IPv6Address(number)], self.dnsmasq.model.dhcp6.subnets)
-        return [host] if host.macs or host.duids else []
+            host.addresses = self._reserve(section, IPv6Address(number))
+        return [host]
+
+    def _reserve(self, host: Section, suffix: IPv6Address) -> list[IPv6Address]:
+        """Return the addresses to reserve for a host's suffix, or report why there are none.
+
+        odhcpd names an address only once it is leased, but ddhcp names a reserved one at once. So an address is
+        reserved only for a host that is set up for DHCPv6, and only on the link of its IPv4 address, if that is known.
+        """
+        subnets = self.dnsmasq.model.dhcp6.subnets
+        device = self._device_at(host.get("ip"))
+        on_link = [each for each in subnets if device in ("", each.interface)]
+        if not on_link:
+            return []
+        is_followed = any(each.follows for each in on_link)  # all such subnets have their suffixes in common
+        if not (host.get("duid") or host.get("hostid")):
+            cause = (
+                "not reserved, as the host has no duid or hostid. If it uses DHCPv6, it now gets an address from the "
+                "range, if any; to keep the old one, add that to the address of its reservation"
+            )
+        elif is_followed and device and self._device_of_suffix.setdefault(suffix, device) != device:
+            cause = "not reserved, as a host on another interface has this suffix; reserve another one"
+        else:
+            return reserved_addresses([suffix], [x for x in subnets if x in on_link or (is_followed and x.follows)])
+        self.dnsmasq.model.note(
+            host.location, f"{host.get('name') or host.get('ip')} {suffix}", cause, Severity.SERVICE
+        )
+        return []
+
+    def _device_at(self, ipv4: str) -> str:
+        """Return the device whose network has an IPv4 address; "" if there is none, or the text is no address."""
+        devices = map(self.device, self.interfaces) if is_address(ipv4) else ()
+        networks = ((device, each) for device in devices for each in self.dnsmasq.host_network.networks_on(device))
+        return next((device for device, network in networks if IPv4Address(ipv4) in network), "")
 
 
 def _delegated_length(section: Section, assigned: int) -> int | None:
