@@ -12,7 +12,7 @@ from collections import OrderedDict
 from collections.abc import Mapping
 from typing import Final
 
-from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, delivery, format_option
+from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, delivery, format_option, is_unicast
 from ...dhcp import constants as c
 from ...primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
 from ..effects import Log, RunHook, SendDhcp
@@ -20,11 +20,13 @@ from ..formatting import dotted_or_none, mac_text
 from ..policy import INFINITE_LEASE_S, Broadcast
 from ..pool import dotted
 from ..state.component import Component, State
-from ..state.lease import Lease
+from ..state.lease import Lease, is_taken
 from ..state.limits import remember, sweep
+from ..state.relation import has_hardware
 from .exchange import Exchange
 from .renewal_cache import CachedRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
+from .subnets.subnet_selection import UNNUMBERED, is_on_link
 
 # T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step.
 TIMER_JITTER: Final = 0.05
@@ -57,11 +59,11 @@ def server_id(request: Message, policy: ClientPolicy) -> int:
 class Exchange4(Exchange):
     """An admitted DHCPv4 message, ``request``.
 
-    ``source``: the datagram's source address. ``renewal``: the message's entry in the renewal cache, if it has one.
-    The methods are described in the base classes.
+    ``source``, ``destination``: the datagram's addresses. ``renewal``: the message's entry in the renewal cache, if it
+    has one. The methods are described in the base classes.
     """
 
-    __slots__ = ("_replies", "renewal", "request", "source")
+    __slots__ = ("_replies", "destination", "renewal", "request", "source")
 
     def __init__(
         self, replies: Replies4, request: Message, policy: ClientPolicy, key: bytes, source: int, is_unicast: bool
@@ -70,6 +72,7 @@ class Exchange4(Exchange):
         self._replies = replies
         self.request = request
         self.source = source
+        self.destination = 0
         self.renewal: CachedRenewal | None = None
         self.in_use = request.ciaddr
         self.relay = request.giaddr
@@ -118,6 +121,7 @@ class Exchange4(Exchange):
         current.is_selecting = self.is_selecting
         current.requested = self.requested
         current.repeater = self.repeater
+        current.destination = self.destination
         return current
 
     def log_fields(self, address: Address) -> dict[str, object]:
@@ -191,12 +195,34 @@ class Replies4(Component):
         """Send a DHCPNAK with ``text`` as option 56."""
         self._context.counters["dhcp.send_nak"] += 1
         self.note_scope(exchange.chaddr, exchange.policy.scope)
-        payload = build_reply(
-            exchange.request, c.NAK, server_identifier=server_id(exchange.request, exchange.policy),
-            text=text,
+        payload = self._build_nak(exchange, server_id(exchange.request, exchange.policy), text)
+        self._send(exchange, c.NAK, payload, NO_ADDRESS)
+        is_direct = exchange.is_unicast and not exchange.relay and is_unicast(exchange.destination)
+        if is_direct and exchange.in_use and exchange.in_use == exchange.source:
+            self._nak_to_sender(exchange, text)
+
+    def _nak_to_sender(self, exchange: Exchange4, text: bytes) -> None:
+        """Repeat a NAK by unicast to a renewing client, from and in the name of the address that the client has asked.
+
+        The broadcast of RFC 2131 4.1 passes no router, and NetworkManager, systemd-networkd and dhcpcd do not hear it
+        while they renew. After a renumbering, udhcpc accepts only the server identifier that it knows.
+        """
+        link = exchange.policy.link
+        address = exchange.in_use
+        lease = self._leases.at(address)
+        mac = None
+        if link.prefix_len >= UNNUMBERED or is_on_link(address, link):
+            mac = exchange.repeater or exchange.mac  # ARP might find another device that has the address
+        elif lease is not None and is_taken(lease.state) and not has_hardware(lease, exchange.chaddr):
+            return  # a router might deliver it to that other device; the client gets its NAK when it rebinds
+        payload = self._build_nak(exchange, exchange.destination, text)
+        self._emit(SendDhcp(link.name, payload, exchange.destination, address, c.CLIENT_PORT, mac))
+
+    def _build_nak(self, exchange: Exchange4, identifier: int, text: bytes) -> bytes:
+        return build_reply(
+            exchange.request, c.NAK, server_identifier=identifier, text=text,
             echo_client_id=self._context.config.policy.echo_client_id, mtu=exchange.policy.link.mtu,
         )  # fmt: skip
-        self._send(exchange, c.NAK, payload, NO_ADDRESS)
 
     def ignore(self, request: Message, link: str, reason: str, now: float, address: Address = NO_ADDRESS) -> None:
         """Drop a client message without a reply; count and log the reason."""
@@ -291,15 +317,16 @@ class Replies4(Component):
             exchange.request, kind, address, exchange.source,
             always_broadcast=broadcast is _ALWAYS, never_broadcast=broadcast is _NEVER,
         )  # fmt: skip
-        tally = self._context.tally
-        tally.sent += 1
-        tally.sent_bytes += len(payload)
         # Replies are sent from the link's own address, even if option 54 is configured differently.
         link = exchange.policy.link
         binding = address if durable else None
-        self._context.effects.append(
-            SendDhcp(link.name, payload, exchange.policy.source, to.address, to.port, to.mac, durable, binding)
-        )
+        self._emit(SendDhcp(link.name, payload, exchange.policy.source, to.address, to.port, to.mac, durable, binding))
+
+    def _emit(self, reply: SendDhcp) -> None:
+        tally = self._context.tally
+        tally.sent += 1
+        tally.sent_bytes += len(reply.payload)
+        self._context.effects.append(reply)
 
 
 def timers_s(policy: ClientPolicy | None, lease_s: int, jitter_s: float) -> tuple[int, int]:

@@ -149,7 +149,7 @@ def test_d8_d9_renewing_and_rebinding(to: int) -> None:
 def test_d8_renewing_another_clients_address_gets_a_nak() -> None:
     segment = Segment()
     bound = segment.lease(2)
-    assert segment.ask(request(1, ciaddr=bound), source=bound, to=SERVER).kind == c.NAK
+    assert {reply.kind for reply in segment.send(request(1, ciaddr=bound), source=bound, to=SERVER)} == {c.NAK}
 
 
 def test_d8_a_non_authoritative_server_ignores_renewal_of_an_unknown_lease() -> None:

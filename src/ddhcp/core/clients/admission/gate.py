@@ -20,9 +20,10 @@ from ...state.component import Component, State
 from ..exchange import Exchange
 from ..replies4 import Exchange4, Replies4
 from ..subnets.client_policy import PolicyResolver
+from ..subnets.subnet_selection import is_on_link
 from .load_balancing import LoadBalancer
 from .rate_limits import RateLimits
-from .relay_filter import RelayFilter, is_on_link, is_unicast_on
+from .relay_filter import RelayFilter, is_unicast_on
 
 CHADDR_AT: Final = 28  # offsets in a DHCP message (RFC 2131 2)
 CIADDR_AT: Final = 12
@@ -94,6 +95,7 @@ class Admission(Component):
             self._drop_unserved(exchange, policy.denied, now)
             return None
         exchange.repeater = event.repeater
+        exchange.destination = event.destination
         return exchange
 
     def _drop_unserved(self, exchange: Exchange4, reason: str, now: float) -> None:

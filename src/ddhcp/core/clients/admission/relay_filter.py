@@ -11,7 +11,7 @@ from ...events import ClientLink
 from ...state.component import Component, State
 from ...state.limits import RateLimiter, remember
 from ..subnets.client_policy import PolicyResolver
-from ..subnets.subnet_selection import UNNUMBERED
+from ..subnets.subnet_selection import UNNUMBERED, is_on_link
 
 MAX_DROPPED: Final = 16  # rejected relays that are remembered
 REPORTED_S: Final = 600.0  # how long a rejected relay is reported after its last message
@@ -90,13 +90,6 @@ class RelayFilter(Component):
         return [
             (giaddr, link, reason) for (giaddr, link), (reason, at) in self._dropped.items() if now - at < REPORTED_S
         ]
-
-
-def is_on_link(address: Address, link: ClientLink) -> bool:
-    """Return whether an address is in one of a link's networks."""
-    # Two addresses are in one network if they differ only in the host bits.
-    is_in_first = not (address ^ link.address) >> (32 - link.prefix_len)
-    return is_in_first or any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.more)
 
 
 def is_unicast_on(destination: int, link: ClientLink) -> bool:

@@ -56,8 +56,8 @@ _POLICY_MISMATCHES: Final = (
     Refusal.PARTNER_DIFFERS,
 )
 # A client is moved to its reserved address by a NAK. Some clients omit the reservation's identifier from the DISCOVER
-# that follows, and get a dynamic address again. Such a client is sent two NAKs, in case one is lost, and after that
-# only one in this interval.
+# that follows, as lwIP before 2.2 does with its host name, and get a dynamic address again. Such a client is sent two
+# NAKs, in case one is lost, and after that only one in this interval.
 MOVED_EVERY_S: Final = 3600.0
 _UNLOGGED: Final = ""  # in place of a drop reason, where a request beyond the rate limit is not dropped
 

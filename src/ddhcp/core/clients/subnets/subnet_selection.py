@@ -331,6 +331,13 @@ class SubnetSelector(Component):
         return replicas.lost_at == LONG_AGO and (is_at_partner or not replicas.has_active(SELF))
 
 
+def is_on_link(address: Address, link: ClientLink) -> bool:
+    """Return whether an address is in one of a link's networks."""
+    # Two addresses are in one network if they differ only in the host bits.
+    is_in_first = not (address ^ link.address) >> (32 - link.prefix_len)
+    return is_in_first or any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.more)
+
+
 def networks_of(
     links: list[ClientLink], pool: Pool, policy: Policy, before: tuple[Network, ...]
 ) -> tuple[Network, ...]:
