@@ -4,11 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.core.clients.dhcp6.retries import WITHDRAWN_RETRY_S
 from ddhcp.core.ipv6.slots import slot_of
-from ddhcp.core.policy import Policy, Reservation
+from ddhcp.core.policy import Policy, PrefixPool, Reservation
+from ddhcp.dhcp6 import Ia
 from ddhcp.dhcp6 import constants as c
-from support.dhcp6 import NA, SUBNET, Lan6, address, addresses, prefix, valid
-from support.virtual_lan import mac
+from support.dhcp6 import NA, SUBNET, Lan6, address, addresses, prefix, valid, withdrawn
+from support.virtual_lan import LEASE_S, mac
 
 ADDRESS, PREFIX = "2001:db8:1::77", "2001:db8:2000::/56"
 
@@ -74,3 +76,29 @@ def test_servers_that_claim_its_block_together_all_offer_a_reserved_address(seed
     second = lan.client(kinds=(NA,))
     for second.at in range(3):
         assert valid(second.send(c.SOLICIT), NA) == ["2001:db8:1::79"]
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize("is_renumbered", [False, True], ids=["reservation", "new-pool"])
+def test_a_router_that_keeps_naming_withdrawn_leases_gets_one_short_t1(servers, is_renumbered):
+    """OpenWrt's odhcp6c names in each Renew whatever the last Reply named, also with lifetimes of 0."""
+    lan = Lan6(servers)
+    router = lan.client()
+    former = router.boot()
+    lan.run_for(60)
+    router.renew()
+    if is_renumbered:
+        lan.edit(subnets6=(replace(SUBNET, prefix_pools=(PrefixPool(prefix("2001:db8:3000::/40"), 56),)),))
+        former = former[1:]
+    else:
+        lan.edit(reservations=(host(),))
+    lan.run_for(60)
+    timers = []
+    for _ in range(4):
+        reply = router.send(c.RENEW)
+        assert withdrawn(reply) == former
+        router.ias = [Ia(each.kind, each.iaid, leases=each.leases) for each in reply.ias]
+        timers.append(min(each.t1_s for each in reply.ias))
+        lan.run_for(WITHDRAWN_RETRY_S)
+    assert timers[0] == WITHDRAWN_RETRY_S
+    assert min(timers[1:]) > LEASE_S / 4

@@ -408,13 +408,15 @@ class Associations(Component):
         association.is_disputed |= self._peers.has_differing_partner or self.is_partners_alone(named)
         prefix_lifetimes_s = self._prefixes.lifetimes_s(named.address, now)  # None unless the prefix is followed
         lease = self._leases.at(slot_of(named.address, named.length))
-        if lease is not None and prefix_lifetimes_s is not None:
+        if lease is None or lease.state is not LEASED or not has_hardware(lease, association.chaddr):
+            return IaLease(named.address, named.length)
+        if prefix_lifetimes_s is not None:
             preferred_s, valid_s = prefix_lifetimes_s
-            is_running = lease.state is LEASED and has_hardware(lease, association.chaddr)
-            if is_running and not preferred_s:
+            if not preferred_s:
                 return IaLease(named.address, named.length, 0, max(0, int(min(valid_s, lease.expires_at - now))))
-        # The Reply then gets a short T1, so that the client soon shows that it has dropped the address.
-        association.loses_lease |= lease is not None and self._is_assigned(association.chaddr, lease.address)
+        # The Reply gets a short T1, so that the client soon shows that it has dropped the address. That happens once,
+        # since the lease then no longer runs: OpenWrt's odhcp6c goes on naming what a Reply has withdrawn.
+        association.loses_lease = True
         return IaLease(named.address, named.length)
 
     def _on_reply(self, transaction: Transaction, now: float) -> None:
