@@ -311,8 +311,8 @@ class Components(State):
         queries = LeaseQueryHandler(self, authority, policies, replies4)
         self.served_links = ServedLinks(self, self.address_space, policies, conflicts, allocator)
         self.server = Server(
-            self, policies, admission, eligibility, forwarding, exchanges, discovers, requests, release_decline,
-            queries, replies, replies4,
+            self, policies, admission, self.load_balancer, eligibility, forwarding, exchanges, discovers, requests,
+            release_decline, queries, replies, replies4,
         )  # fmt: skip
 
         self.dhcp6: Server6 | None = None

@@ -47,12 +47,14 @@ def test_e11_the_nak_for_a_renewal_goes_to_its_sender_and_not_to_the_holder(pref
     assert sent == [BROADCAST, (SERVER, SERVER, taken, repeater or mac(1))]
 
 
-def test_e11_the_nak_reaches_a_renewing_client_after_an_edit_and_a_probe() -> None:
+@pytest.mark.parametrize("as_selection", [False, True])
+def test_e11_the_nak_reaches_a_renewing_client_after_an_edit_and_a_probe(as_selection: bool) -> None:
     segment = Segment()
     bound = segment.lease(o61=b"\0id")
     policy = Policy(reservations=(Reservation(client_ids=(b"\0id",), address=bound + 9),))
     segment.feed(e.Reconfigure(replace(segment.config, policy=policy)))
-    assert segment.send(request(ciaddr=bound, o61=b"\0id"), source=bound, to=SERVER, wait_s=0) == []
+    fields = {"o50": bound, "o54": SERVER} if as_selection else {"ciaddr": bound}
+    assert segment.send(request(o61=b"\0id", **fields), source=bound, to=SERVER, wait_s=0) == []
     segment.feed(e.Reconfigure(replace(segment.config, policy=policy, lease_time_s=600)))
     segment.pass_time(0.5)
     assert (segment.replies[-1].kind, segment.replies[-1].effect.mac) == (c.NAK, mac(1))

@@ -80,6 +80,11 @@ class Exchange4(Exchange):
         self.requested = request.requested_address
         self.relay_info = replies.policies.trusted_relay_info(request)
 
+    @property
+    def has_source(self) -> bool:
+        """Whether the client has sent from an address, which one that has just chosen a server does not have."""
+        return self.source != 0 and not self.relay
+
     def name(self) -> bytes:
         return self.request.name
 
@@ -119,6 +124,7 @@ class Exchange4(Exchange):
         current = Exchange4(self._replies, self.request, policy, self.key, self.source, self.is_unicast)
         current.is_discover = self.is_discover
         current.is_selecting = self.is_selecting
+        current.in_use = self.in_use
         current.requested = self.requested
         current.repeater = self.repeater
         current.destination = self.destination

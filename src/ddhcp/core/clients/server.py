@@ -26,14 +26,16 @@ from ..compat.capabilities import plan_differs
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
 from ..formatting import mac_text
+from ..identity.peer import Peer
 from ..pool import dotted
 from ..roaming.outcomes import ClientLocated
 from ..roaming.request_forwarding import Forwarding
 from ..state.component import Component, State
-from ..state.lease import HELD
+from ..state.lease import ACTIVE, HELD
 from ..state.limits import RateLimiter
 from ..state.relation import has_hardware
 from .admission.gate import CHADDR_AT, CIADDR_AT, Admission
+from .admission.load_balancing import LoadBalancer
 from .admission.relay_filter import is_unicast_on
 from .exchange import Exchanges
 from .handlers.discover import DiscoverHandler
@@ -58,6 +60,7 @@ class Server(Component):
         state: State,
         policies: PolicyResolver,
         admission: Admission,
+        load_balancer: LoadBalancer,
         eligibility: Eligibility,
         forwarding: Forwarding,
         exchanges: Exchanges,
@@ -71,6 +74,7 @@ class Server(Component):
         super().__init__(state)
         self._policies = policies
         self._admission = admission
+        self._load_balancer = load_balancer
         self._eligibility = eligibility
         self._forwarding = forwarding
         self._exchanges = exchanges
@@ -129,9 +133,8 @@ class Server(Component):
         key = binding_identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
         return self._admission.admit(request, key, link, event, now)
 
-    def _may_keep_address(self, exchange: Exchange4) -> bool:
+    def _may_keep(self, exchange: Exchange4, address: Address) -> bool:
         """Return whether this node's configuration lets a client keep the address that it uses."""
-        address = exchange.in_use
         return (
             exchange.policy.reserved in (None, address) and self._eligibility.policy_mismatch(exchange, address) is None
         )
@@ -154,26 +157,28 @@ class Server(Component):
         lease = self._leases.at(ciaddr)
         has_lease = lease is not None and lease.state in HELD and has_hardware(lease, request.chaddr)
         # Option 54 may name a partner that is unreachable, or whose subnets or reservations differ from this node's.
-        server_id = request.server_identifier
-        names_unreachable_partner = False
-        names_differing_partner = False
-        for partner in self._peers.partners.values():
-            if partner.partner_address != server_id:
-                continue
-            if partner.is_unreachable:
-                names_unreachable_partner = True
-            elif plan_differs(partner):
-                names_differing_partner = True
+        partner = self._named_partner(request)
+        names_unreachable_partner = partner is not None and partner.is_unreachable
+        names_differing_partner = partner is not None and not partner.is_unreachable and plan_differs(partner)
         if names_differing_partner and not has_lease:
             return False  # the client is taken to be selecting that partner
         # A client that sends option 54 may be accepting an offer, unless the server that it names is unreachable.
-        may_select = server_id is not None and not names_unreachable_partner
+        may_select = request.server_identifier is not None and not names_unreachable_partner
         if not self._uses_ciaddr(request, event, link, ciaddr, has_lease=has_lease, may_select=may_select):
             return False
         request.ciaddr = ciaddr
         request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
         request.options.pop(c.OPT_SERVER_ID, None)
         return names_differing_partner
+
+    def _named_partner(self, request: Message) -> Peer | None:
+        """Return the partner that option 54 names. A running one counts before one that it has replaced."""
+        server_id = request.server_identifier
+        named = None
+        for partner in self._peers.partners.values():
+            if partner.partner_address == server_id and (named is None or named.is_unreachable):
+                named = partner
+        return named
 
     def _uses_ciaddr(
         self, request: Message, event: DhcpReceived, link: ClientLink, ciaddr: Address, *, has_lease: bool,
@@ -231,22 +236,64 @@ class Server(Component):
         if exchange is None:
             return
         self._context.tally.requests += 1
-        if may_be_selecting and not self._may_keep_address(exchange):
+        if may_be_selecting and not self._may_keep(exchange, exchange.in_use):
             # The client may be accepting a partner's offer. A NAK would make the client start over.
             self._requests.on_other_server_chosen(exchange)
             return
         if request.server_identifier is not None:
-            if not self._admission.admit_selection(exchange, now):
-                self._requests.on_other_server_chosen(exchange)
-                return
-            exchange.is_selecting = True
-            exchange.requested = exchange.requested or exchange.in_use or None
-            exchange.in_use = request.ciaddr = NO_ADDRESS  # ciaddr must be 0 in SELECTING, but some clients fill it in
-        elif exchange.in_use and not self._needs_write(exchange.in_use, now):
+            self._on_selection(exchange, now)
+            return
+        if exchange.in_use and not self._needs_write(exchange.in_use, now):
             exchange.renewal = CachedRenewal(request, exchange.key)
         self._requests.handle(exchange, now)
         if exchange.renewal is not None and exchange.renewal.answer is not None:
             self._renewals.remember(event.data, exchange.renewal, now)
+
+    def _on_selection(self, exchange: Exchange4, now: float) -> None:
+        """Handle a REQUEST that names a server. Its client accepts an offer, or renews as Arduino's library does.
+
+        That library broadcasts each REQUEST from its present address, with options 50 and 54 and without ciaddr. It
+        names its first server, whichever server has answered since.
+        """
+        address = exchange.requested or exchange.in_use
+        if self._is_renewal(exchange, address, now):
+            exchange.in_use = address
+        elif self._means_this_server(exchange, address) or self._admission.admit_selection(exchange, now):
+            exchange.is_selecting = True
+            exchange.requested = address or None
+            exchange.in_use = exchange.request.ciaddr = NO_ADDRESS  # some clients fill in ciaddr while they select
+        else:
+            self._requests.on_other_server_chosen(exchange)
+            return
+        self._requests.handle(exchange, now)
+
+    def _is_renewal(self, exchange: Exchange4, address: Address, now: float) -> bool:
+        """Return whether a REQUEST that names a server renews ``address``, and is this node's to answer."""
+        if not exchange.relay and exchange.source != address:
+            return False
+        partner = self._named_partner(exchange.request)
+        if partner is not None and not partner.is_unreachable:
+            return False  # that partner answers
+        lease = self._leases.at(address)
+        has_lease = lease is not None and lease.state in HELD and exchange.owns(lease)
+        names_stranger = partner is None and self._policies.names_other_server(exchange.request, exchange.policy)
+        if not exchange.relay and not names_stranger:
+            # An unreachable partner may have granted a lease that this node does not know.
+            return (has_lease or partner is not None) and not self._load_balancer.has_discovered(exchange, now)
+        # Here a repeated selection looks the same, so the client must have been silent.
+        if not has_lease or self._load_balancer.has_heard(exchange, now):
+            return False
+        # The stranger may be the server that this node has replaced. A NAK could disturb a client that it still serves.
+        return not names_stranger or (not exchange.relay and self._may_keep(exchange, address))
+
+    def _means_this_server(self, exchange: Exchange4, address: Address) -> bool:
+        """Return whether a client that has an address accepts this node's offer, but names an unreachable partner."""
+        if not exchange.has_source:
+            return False
+        partner = self._named_partner(exchange.request)
+        lease = self._leases.at(address)
+        is_offered = lease is not None and lease.state in ACTIVE and exchange.owns(lease)
+        return partner is not None and partner.is_unreachable and is_offered
 
     def _needs_write(self, address: Address, now: float) -> bool:
         """Return whether renewing ``address`` now would extend the lease beyond its stored expiry.

@@ -296,9 +296,11 @@ class LoadBalancer(Component):
         # Any selection counts for the preferred server, whose identifier need not be an address that it advertises.
         if waiting is not None:
             waiting.misses.count = 0
+        if exchange.has_source:
+            return  # Arduino's library names its first server even after that has stopped
         selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
-            if waiting is None and server.peer.partner_address and not self._has_heard(exchange, now):
+            if waiting is None and server.peer.partner_address and not self.has_heard(exchange, now):
                 self._last_offers.on_loss()
             if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
@@ -306,16 +308,18 @@ class LoadBalancer(Component):
                 server.links.add(exchange.link)
                 server.misses.count = 0
         if not selected:
-            has_discovered = waiting is not None or self._awaits_offer(exchange, now)
+            has_discovered = waiting is not None or self.has_discovered(exchange, now)
             self._report_unknown(exchange, server_id, has_discovered)
 
-    def _has_heard(self, exchange: Exchange4, now: float) -> bool:
+    def has_heard(self, exchange: Exchange4, now: float) -> bool:
         """Return whether this node has recently handled any message of the client, which may repeat its REQUEST."""
         latest = self._decisions.latest(exchange.chaddr)
-        return (latest is not None and now <= latest.at + DISCOVERED_WITHIN_S) or self._awaits_offer(exchange, now)
+        return (latest is not None and now <= latest.at + DISCOVERED_WITHIN_S) or self.has_discovered(exchange, now)
 
-    def _awaits_offer(self, exchange: Exchange4, now: float) -> bool:
-        """Return whether this node has recently handled a DISCOVER of the client."""
+    def has_discovered(self, exchange: Exchange4, now: float) -> bool:
+        """Return whether this node has recently handled or deferred a DISCOVER of the client."""
+        if self._key(exchange) in self._deferred:
+            return True
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         # While the address is being probed for conflicts, the decision log has no entry for the DISCOVER yet.
         is_set_aside = lease is not None and lease.state is OFFERED
