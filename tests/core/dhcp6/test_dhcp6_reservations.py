@@ -78,9 +78,9 @@ def test_servers_that_claim_its_block_together_all_offer_a_reserved_address(seed
         assert valid(second.send(c.SOLICIT), NA) == ["2001:db8:1::79"]
 
 
-@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize(("servers", "order"), [(1, 1), (2, -1)])
 @pytest.mark.parametrize("is_renumbered", [False, True], ids=["reservation", "new-pool"])
-def test_a_router_that_keeps_naming_withdrawn_leases_gets_one_short_t1(servers, is_renumbered):
+def test_a_router_that_keeps_naming_withdrawn_leases_gets_one_short_t1(servers, is_renumbered, order):
     """OpenWrt's odhcp6c names in each Renew whatever the last Reply named, also with lifetimes of 0."""
     lan = Lan6(servers)
     router = lan.client()
@@ -97,7 +97,7 @@ def test_a_router_that_keeps_naming_withdrawn_leases_gets_one_short_t1(servers, 
     for _ in range(4):
         reply = router.send(c.RENEW)
         assert withdrawn(reply) == former
-        router.ias = [Ia(each.kind, each.iaid, leases=each.leases) for each in reply.ias]
+        router.ias = [Ia(each.kind, each.iaid, leases=each.leases[::order]) for each in reply.ias]
         timers.append(min(each.t1_s for each in reply.ias))
         lan.run_for(WITHDRAWN_RETRY_S)
     assert timers[0] == WITHDRAWN_RETRY_S

@@ -42,7 +42,7 @@ from ...state.client_log import client_fields6
 from ...state.component import Component, State
 from ...state.decision_log import MAX_CLIENTS
 from ...state.internal_events import Continuation
-from ...state.lease import ASSIGNED, HELD, LEASED, OFFERED
+from ...state.lease import ASSIGNED, HELD, LEASED, OFFERED, Lease
 from ...state.limits import remember, sweep
 from ...state.relation import has_hardware
 from ..admission.gate import Admission
@@ -283,14 +283,22 @@ class Associations(Component):
         return is_unknown and any(peer.serves(slot) for peer in running)
 
     def _choose_named(self, association: Association, named: list[IaLease]) -> IaLease | None:
-        """Choose which of its named addresses or prefixes an IA keeps: a configured one, preferably its own."""
+        """Choose which of its named addresses or prefixes an IA keeps: a configured one, preferably its own.
+
+        A running lease counts before one that a Reply has withdrawn, which odhcp6c goes on naming in any order.
+        """
         if len(named) < 2:
             return named[0] if named else None
         valid = [lease for lease in named if self._slots.configured_slot(lease.address, lease.length) is not None]
-        for lease in valid:
-            if self._is_assigned(association.chaddr, slot_of(lease.address, lease.length)):
-                return lease
-        return (valid or named)[0]
+        own = [lease for lease in valid if self._is_assigned(association.chaddr, slot_of(lease.address, lease.length))]
+        running = [lease for lease in own if self._running(association, lease) is not None]
+        return (running or own or valid or named)[0]
+
+    def _running(self, association: Association, named: IaLease) -> Lease | None:
+        """Return an IA's lease of a named address or prefix, unless it has ended or been withdrawn."""
+        lease = self._leases.at(slot_of(named.address, named.length))
+        is_running = lease is not None and lease.state is LEASED and has_hardware(lease, association.chaddr)
+        return lease if is_running else None
 
     def _is_assigned(self, chaddr: bytes, slot: Address) -> bool:
         """Return whether a slot is offered to an IA, or held by it."""
@@ -406,10 +414,10 @@ class Associations(Component):
         """
         # A partner with another configuration may still extend the lease; _end_replaced() then leaves it alone.
         association.is_disputed |= self._peers.has_differing_partner or self.is_partners_alone(named)
-        prefix_lifetimes_s = self._prefixes.lifetimes_s(named.address, now)  # None unless the prefix is followed
-        lease = self._leases.at(slot_of(named.address, named.length))
-        if lease is None or lease.state is not LEASED or not has_hardware(lease, association.chaddr):
+        lease = self._running(association, named)
+        if lease is None:
             return IaLease(named.address, named.length)
+        prefix_lifetimes_s = self._prefixes.lifetimes_s(named.address, now)  # None unless the prefix is followed
         if prefix_lifetimes_s is not None:
             preferred_s, valid_s = prefix_lifetimes_s
             if not preferred_s:
