@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 from dataclasses import replace
+from ipaddress import IPv4Network
 
 import pytest
 
@@ -12,6 +13,8 @@ from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.inspection import supply
 from ddhcp.ctl import top, views, views_status
+from ddhcp.daemon.core_config import node_config
+from ddhcp.settings import parse
 from ddhcp.store.backup import rollback_rows
 from support.api_host import Host, problems
 from support.rendering import rendered
@@ -88,6 +91,17 @@ def test_as_many_devices_get_an_address_as_the_status_says(servers, event, withh
     assert Host(lan, 0).status()["addresses"]["available"] == 0
 
 
+def test_a_server_that_joins_a_survivor_counts_no_block_of_a_dead_partner():
+    counts = {}
+    for event in (stop, kill):
+        lan = VirtualLan(pool=Pool(POOL.prefix, 26, 2))
+        event(lan)
+        lan.run_for(30)
+        lan.join()
+        counts[event] = Host(lan, 2).status()["addresses"]["available"]
+    assert counts[stop] > counts[kill] == len(lan.arrive(POOL.address_count))
+
+
 def test_all_views_of_a_survivor_agree():
     lan = site(2)
     host = Host(lan, 0)
@@ -119,6 +133,45 @@ def test_a_large_pool_is_estimated_and_nothing_seems_withheld_without_cause(even
     monkeypatch.setattr(supply, "COUNTED_BLOCKS", 45)
     estimate = Host(lan, 0).status()["addresses"]["available"]
     assert estimate == pytest.approx(exact, rel=0.25 if event is kill else 0)
+
+
+def relayed_subnets(time):
+    """Configure three relayed subnets that lease for two minutes, and three that lease for ``time``."""
+    text = '[[subnet]]\nnetwork = "10.0.0.0/24"\n'
+    for n, each in enumerate(["2m"] * 3 + [time] * 3, 1):
+        text += f'[[subnet]]\nnetwork = "10.{n}.0.0/24"\nrelays = ["10.{n}.0.1"]\nlease-time = "{each}"\n'
+    return node_config(parse(text.encode(), "lan.toml"), IPv4Network("10.0.0.0/24"))
+
+
+def relayed_site():
+    config = relayed_subnets("1h")
+    lan = VirtualLan(pool=config.pool, policy=config.policy)
+    lan.arrive(1)
+    return lan
+
+
+def test_a_subnet_is_withheld_by_the_lease_time_that_the_missing_partner_had_there():
+    lan = relayed_site()
+    lan.kill(1)
+    lan.reconfigure(policy=relayed_subnets("2m").policy)
+    lan.run_for(1800)
+    rows = Host(lan, 0).ask("subnets")["subnets"]
+    assert [row["available"] == row["free"] for row in rows[1:]] == [True] * 3 + [False] * 3
+    assert Host(lan, 0).status()["addresses"]["available"] == sum(row["available"] for row in rows)
+
+
+@pytest.mark.interpreted
+def test_alerts_cause_no_count_and_like_subnets_share_their_verdicts(monkeypatch):
+    lan = relayed_site()
+    lan.kill(1)
+    health = Host(lan, 0).api.health
+    asked = []
+    wait_s = supply.SupplyInspection._wait_s
+    monkeypatch.setattr(supply.SupplyInspection, "_wait_s", lambda *given: asked.append(given) or wait_s(*given))
+    health.findings()
+    for_findings = len(asked)
+    assert health.status()["addresses"]["available"]
+    assert 0 < len(asked) - 2 * for_findings <= 6, "for three lease times, in the own share and outside it"
 
 
 def test_a_lone_server_speaks_of_no_stop_partner_or_damage_after_a_restore():

@@ -34,6 +34,9 @@ COUNTED_BLOCKS: Final = 128  # of all scopes together; beyond that, a count of a
 MIN_COUNTED_BLOCKS: Final = 8  # of one scope
 FEW: Final = 0.1  # the share of a room below which its free addresses are about to run out
 
+# Whether unclaimed blocks can be claimed now, by what that depends on. Valid for the rooms of one reply.
+Verdicts = dict[tuple[object, ...], bool]
+
 
 class SupplyInspection(Component):
     """Finds the first address that becomes available. Cheap while this node has free addresses."""
@@ -56,7 +59,7 @@ class SupplyInspection(Component):
                 by_subnet.setdefault(self._running_waits.subnet_of(scope), {})[self._room.name_of(scope)] = wait_s
         return by_subnet
 
-    def available(self, room: Room, now: float) -> int:
+    def available(self, room: Room, now: float, verdicts: Verdicts | None = None) -> int:
         """Count the free addresses of a room that this node can lease without a wait or a missing server's return.
 
         That includes those of blocks that it can claim, and of running partners, which pass addresses on.
@@ -68,9 +71,10 @@ class SupplyInspection(Component):
             return 0 if do_clients_wait or self.delays([room], now) else room.free
         if self._is_undisturbed(now):
             return room.free
-        return sum([self._available_in(scope, now) for scope in room.scopes if self._leases.plan.size_of(scope)])
+        verdicts = {} if verdicts is None else verdicts
+        return sum([self._available_in(x, verdicts, now) for x in room.scopes if self._leases.plan.size_of(x)])
 
-    def _available_in(self, scope: ScopeNumber, now: float) -> int:
+    def _available_in(self, scope: ScopeNumber, verdicts: Verdicts, now: float) -> int:
         leases = self._leases
         _, _, free = self._components.usage.count(scope, now)
         blocks = leases.plan.blocks_of(scope)
@@ -83,44 +87,53 @@ class SupplyInspection(Component):
         limit = max(MIN_COUNTED_BLOCKS, COUNTED_BLOCKS // leases.plan.scope_count)
         step = math.ceil(sum(map(len, blocks)) / limit)
         sample = [BlockIndex(index) for extent in blocks for index in extent[::step]]
-        unclaimed, claimable = self._count_unclaimed(sample, scope, helpers, now)
-        if step > 1 and unclaimed:
+        unclaimed = [index for index in sample if self._is_unclaimed(index)]
+        claimable = self._count(self._claimable(unclaimed, scope, helpers, verdicts, now), scope) if unclaimed else 0
+        if step > 1 and claimable:
             all_unclaimed = free - own - sum([leases.free_at(scope, partner) for partner in self._peers.partners])
-            claimable = max(0, all_unclaimed) * claimable // unclaimed
+            claimable = max(0, all_unclaimed) * claimable // self._count(unclaimed, scope)
         return min(free, own + claimable + sum([leases.free_at(scope, partner) for partner in helpers]))
 
-    def _count_unclaimed(
-        self, blocks: list[BlockIndex], scope: ScopeNumber, helpers: list[NodeIdentity], now: float
-    ) -> tuple[int, int]:
-        """Count a scope's addresses in the unclaimed ``blocks``: all, and those that this node or a helper may get."""
+    def _is_unclaimed(self, index: BlockIndex) -> bool:
+        replicas = self._replica_sets.get(index)
+        return self._table.state(index) is not BlockState.CLAIMED and (replicas is None or not replicas.epoch)
+
+    def _claimable(
+        self, blocks: list[BlockIndex], scope: ScopeNumber, helpers: list[NodeIdentity], verdicts: Verdicts, now: float
+    ) -> list[BlockIndex]:
+        """Return those of a scope's unclaimed ``blocks`` that this node or a helper may get.
+
+        A verdict is costly, so it stands for all blocks in the same share with the same lease times, in any scope.
+        """
         components = self._components
         starts_in_s = components.learning.left_s(now) if components.learning.is_running else 0.0
-        verdicts: dict[tuple[NodeIdentity, ...], bool] = {}  # by the nodes that a claim depends on
-        unclaimed = claimable = 0
+        terms = tuple([self._times.longest_of_s(node, blocks[0], now) for node in (SELF, *self._peers.partners)])
+        kind = (terms, components.arbitration.is_off_limits(blocks[0], now))
+        rows = components.waits.unmet_with_leases(blocks[0], now)  # of servers that this node's hash ring may lack
+        if unmet := [row.node for row in rows if row.node not in (SELF, *helpers) and not row.has_stopped]:
+            blocks = [index for index in blocks if not components.placement.was_share_of(unmet, index)]
+        claimable = []
         for index in blocks:
-            addresses = self._unclaimed_in(index, scope)
-            if not addresses:
+            if helpers and components.placement.arbiters(index, 1, lambda node: True, now)[0] in helpers:
+                claimable.append(index)
                 continue
-            sharers = components.placement.arbiters(index, 1, lambda node: True, now)
-            nodes = (*sharers, *components.arbitration.missing_claimants(index, now))
-            if nodes not in verdicts:
-                is_helpers = any(node in helpers for node in sharers)
-                verdicts[nodes] = is_helpers or self._wait_s(addresses[0], now) <= starts_in_s
-            unclaimed += len(addresses)
-            claimable += len(addresses) if verdicts[nodes] else 0
-        return unclaimed, claimable
+            key = (kind, components.placement.is_own_share(index, now))
+            if key not in verdicts:
+                for address in self._first_dynamic(self._leases.plan.dynamic_addresses(index), scope):
+                    verdicts[key] = self._wait_s(address, now) <= starts_in_s
+            if verdicts.get(key):
+                claimable.append(index)
+        return claimable
 
-    def _unclaimed_in(self, index: BlockIndex, scope: ScopeNumber) -> list[Address]:
-        """Return a block's dynamic addresses in a scope, unless some server has claimed the block."""
+    def _count(self, blocks: list[BlockIndex], scope: ScopeNumber) -> int:
+        """Count the dynamic addresses of a scope in these blocks."""
         plan = self._leases.plan
-        replicas = self._replica_sets.get(index)
-        if self._table.state(index) is BlockState.CLAIMED or (replicas is not None and replicas.epoch):
-            return []
-        excluded = self._leases.blocked()
-        addresses = [address for address in plan.dynamic_addresses(index) if address not in excluded]
-        if len(plan.scopes_in(index)) == 1:
-            return addresses
-        return [address for address in addresses if plan.scope_at(address) == scope]
+        count = 0
+        for index in blocks:
+            addresses = plan.dynamic_addresses(index).keys() - self._leases.blocked()
+            is_shared = len(plan.scopes_in(index)) > 1
+            count += sum([plan.scope_at(x) == scope for x in addresses]) if is_shared else len(addresses)
+        return count
 
     def scarce(self, waits: tuple[WaitView, ...], now: float) -> set[str]:
         """Return the subnets of ``waits`` in which this node has few free addresses, and can claim no block now."""

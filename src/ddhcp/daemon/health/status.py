@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from ... import __version__, build
@@ -60,6 +60,7 @@ class Health:
         self._clock = clock
         self._shared: tuple[replies.Status, list[Finding]] | None = None
         self._shared_until = 0.0
+        self._counted: replies.Status | None = None  # the last status whose available addresses were counted
         self._started_at = time.time()
         self.subnets = SubnetRedundancy(node, cluster)
         self.alerts: AlertSender | None = None
@@ -96,7 +97,11 @@ class Health:
 
     def status(self, *, shared: bool = False) -> replies.Status:
         """Return the answer to ``status``. ``shared``: one that was just made for another reader will do."""
-        return self._latest(shared=shared)[0]
+        status, _ = self._latest(shared=shared)
+        if status is not self._counted:
+            self._counted = status
+            _count_available(self._node, status, self._clock())
+        return status
 
     def findings(self) -> list[Finding]:
         """Return the findings of the shared status, worst first."""
@@ -216,7 +221,7 @@ class Health:
                 "size": sum(each.size for each in usage),
                 "used": sum(each.used for each in usage),
                 "free": sum(each.free for each in usage),
-                "available": sum(node.subnets.supply.available(each, now) for each in usage),
+                "available": 0,  # see ``_count_available``
             },
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
@@ -254,6 +259,17 @@ class Health:
             "statistics": self._host.statistics(),
         }
         return status, found
+
+
+def _count_available(node: Node, status: replies.Status, now: float) -> None:
+    """Complete a status for its first reader. This is costly with many subnets, and alerts need only the findings."""
+    subnets = node.subnets
+    available = partial(subnets.supply.available, now=now, verdicts={})
+    ipv4 = status["addresses"]
+    ipv4["available"] = min(sum(map(available, subnets.usage(now).values())), ipv4["free"])  # "free" may be older
+    if ipv6 := status["ipv6"]:
+        for usage, of_prefixes in ((ipv6["addresses"], False), (ipv6["prefixes"], True)):
+            usage["available"] = min(available(subnets.ipv6.usage(now, of_prefixes=of_prefixes)), usage["free"])
 
 
 def _peer_counts(peers: list[PeerView]) -> replies.PeerCounts:

@@ -24,11 +24,11 @@ IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reporte
 def ipv6_status(
     node: Node, totals: SlotTotals, routes: int, redundancy: RedundancyView, now: float
 ) -> tuple[replies.Status6, list[Finding]]:
-    """Return the status's "ipv6" object, and the findings about DHCPv6."""
+    """Return the status's "ipv6" object, without a count of what is available, and the findings about DHCPv6."""
     status: replies.Status6 = {
         "subnets": sum(not each.is_retired for each in node.config.policy.subnets6),
-        "addresses": usage_fields(node, node.subnets.ipv6.usage(now, of_prefixes=False), now),
-        "prefixes": usage_fields(node, node.subnets.ipv6.usage(now, of_prefixes=True), now),
+        "addresses": usage_fields(node.subnets.ipv6.usage(now, of_prefixes=False), available=0),
+        "prefixes": usage_fields(node.subnets.ipv6.usage(now, of_prefixes=True), available=0),
         "leases": {
             "leased": totals.leased,
             "offered": totals.offered,

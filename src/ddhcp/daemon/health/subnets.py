@@ -6,6 +6,7 @@ A *room* is a group of pools that serve the same clients, such as two subnets on
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...console.phrases import MAX_NAMED, counted, listed
@@ -36,12 +37,13 @@ _RELAY_REMEDIES = {
 
 def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet]:
     """Return one API row per subnet, with its ranges, utilisation, options and servers."""
+    available = partial(node.subnets.supply.available, now=now, verdicts={})
     return [
         {
             "name": view.reach.name,
             "network": view.reach.network,
             "ranges": [f"{dotted(first)}-{dotted(last)}" for first, last in view.ranges],
-            **usage_fields(node, view.usage, now),
+            **usage_fields(view.usage, available(view.usage)),
             "reservations": view.reservations,
             "lease_time_s": view.lease_time_s,
             "routers": list(map(dotted, view.routers)),
@@ -55,9 +57,8 @@ def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], 
     ]
 
 
-def usage_fields(node: Node, room: Room, now: float) -> replies.Usage:
+def usage_fields(room: Room, available: int) -> replies.Usage:
     """Return the size and use of pools in the API's format."""
-    available = node.subnets.supply.available(room, now)
     return {
         "size": room.size,
         "used": room.used,

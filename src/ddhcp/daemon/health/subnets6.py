@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...core import Node
@@ -14,14 +15,15 @@ if TYPE_CHECKING:
 
 def subnet6_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet6]:
     """Return one API row per IPv6 subnet, with its prefix pools."""
+    available = partial(node.subnets.supply.available, now=now, verdicts={})
     return [
         {
             "name": view.subnet.name,
             "network": str(view.subnet.network),
             "ranges": list(map(str, view.subnet.ranges)),
-            **usage_fields(node, view.addresses, now),
+            **usage_fields(view.addresses, available(view.addresses)),
             "prefix_pools": [
-                {"prefix": str(pool.prefix), "length": pool.length, **usage_fields(node, room, now)}
+                {"prefix": str(pool.prefix), "length": pool.length, **usage_fields(room, available(room))}
                 for pool, room in sorted(view.prefix_pools, key=lambda each: each[0].prefix.first)
             ],
             "reservations": view.reservations,
