@@ -15,7 +15,7 @@ import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from . import client_ids
 from .client_ids import Row
@@ -23,6 +23,7 @@ from .lease_counts import ENDED_STATES
 from .vendors import vendor_of
 
 Object = dict[str, Any]
+R = TypeVar("R", bound=Row)
 
 _HOST_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", re.ASCII | re.IGNORECASE)
 
@@ -50,6 +51,11 @@ def _is_other_device(lease: Row, other: Row) -> bool:
 def running(leases: Iterable[Row]) -> list[Row]:
     """Return the running leases, the most recently acknowledged first. That is the one to reserve."""
     return sorted((lease for lease in leases if lease["state"] == "leased"), key=_grant_age)
+
+
+def latest_first(leases: Iterable[R]) -> list[R]:
+    """Like :func:`running`, but followed by the other leases."""
+    return sorted(leases, key=lambda lease: (lease["state"] != "leased", _grant_age(lease)))
 
 
 def _grant_age(lease: Row) -> tuple[float, float]:
@@ -221,6 +227,7 @@ class Devices:
         self._by_shared_mac: dict[str, dict[str, Device]] = {}  # by a MAC address that several devices use
         self._by_identifier: dict[str, Device] = {}
         self._by_address: dict[str, Device] = {}
+        self._by_called: dict[str | None, Device] = {}  # by the name by which its reservation knows it
         self._add_leases(leases)
         for host in reservations["hosts"]:  # those in force on this node
             self._add_host(host)
@@ -260,7 +267,12 @@ class Devices:
         return next((device for device in users if device.id in (mac, default_id)), users[0])
 
     def _add_leases(self, leases: Sequence[Object]) -> None:
-        """Create the devices of the IPv4 leases, and then add the DHCPv6 leases to them."""
+        """Create the devices of the IPv4 leases, and then add the DHCPv6 leases to them.
+
+        The leases of a reservation that has ``called`` are one device, whose id is that of the latest.
+        """
+        called = latest_first(lease for lease in leases if "called" in lease)
+        leases = [*called, *(lease for lease in leases if "called" not in lease)]
         by_mac: dict[str, list[Object]] = {}
         for lease in leases:
             if lease.get("former_host"):  # a placeholder for the unknown host of a removed reservation
@@ -269,17 +281,20 @@ class Devices:
                 by_mac.setdefault(client_ids.device_of(lease), []).append(lease)
         for mac, same_mac in by_mac.items():
             for lease in same_mac:
-                device = self._device(device_id(lease, same_mac) if len(same_mac) > 1 else mac)
+                key = device_id(lease, same_mac) if len(same_mac) > 1 else mac
+                device = self._by_called.get(lease.get("called")) or self._device(key)
                 self._add_lease(device, lease)
-                if device.id != mac:
+                if key != mac:
                     self._by_shared_mac.setdefault(mac, {})[device.id] = device
         for lease in leases:
             if lease.get("duid"):
-                self._add_lease(self._device_of_lease6(lease), lease)
+                self._add_lease(self._by_called.get(lease.get("called")) or self._device_of_lease6(lease), lease)
 
     def _add_lease(self, device: Device, lease: Object) -> None:
         device.leases.append(lease)
         self._by_address[lease["address"]] = device
+        if "called" in lease:
+            self._by_called[lease["called"]] = device
         for identifier in lease_identifiers(lease):
             if lease["state"] == "leased" or identifier not in self._by_identifier:
                 self._by_identifier[identifier] = device
@@ -297,7 +312,7 @@ class Devices:
     def _add_host(self, host: Object) -> None:
         """Attach a reservation to each device that it matches, or to a new device if it matches none."""
         for key, identifier in self._matches_of(host).items():
-            mac = identifier if identifier in host["macs"] else None
+            mac = key if key in host["macs"] else None
             self._device(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
             self._device(key).reserved_as.append(identifier)
 
@@ -316,15 +331,15 @@ class Devices:
                 matched[self._by_identifier[identifier].id] = identifier
             elif identifier in host["duids"]:
                 matched[identifier] = identifier  # a new device, which has no lease
+        if host["called"] and (called := self._by_called.get(host["called"][0])):
+            return {called.id: next(iter(host["macs"]), host["address"] or host["called"][0])} | matched
         for mac in host["macs"]:
             device = holder if holder is not None and holder.mac == mac else self._main_user_of(mac)
             matched[device.id] = mac
         if not matched:  # a host that is matched by its name or switch port is known by its address
             key = address or host["name"]
-            if holder is not None and _may_be_host(host, holder):
-                matched[holder.id] = key
-            else:
-                matched[key] = key
+            is_by_port = not host["client_ids"] and not host["called"]
+            matched[holder.id if holder is not None and is_by_port else key] = key
         return matched
 
     def _device_of_refusal(self, refusal: Object) -> Device:
@@ -338,14 +353,6 @@ class Devices:
         sharing = self._by_shared_mac.get(mac, {}).values()
         named = (device for device in sharing if device.first("hostname") == refusal["hostname"])
         return next(named, None) or self._device(mac or str(refusal["duid"]))
-
-
-def _may_be_host(host: Row, holder: Device) -> bool:
-    """Return whether the holder of an address can be the host for whose name or switch port it is reserved."""
-    if host["client_ids"]:
-        return False  # the holder has none of these identifiers, or it would have matched already
-    names = {name.lower() for name in (*host["called"], host["hostname"]) if name}
-    return not host["called"] or str(holder.first("hostname")).lower() in names
 
 
 def _host_rows(host: Object, mac: str | None, duid: str | None) -> list[Object]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Protocol, cast
 from ..console.durations import duration
 from .client_ids import device_of, identifiers_of, read_client_id, read_identifier
 from .client_search import Row, address_order
+from .devices import latest_first
 from .name_lookup import holders, is_called, only_device, relevant
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ class Source(Protocol):
 async def explain(source: Source, subject: str) -> replies.Explanation:
     """Explain how an address or client is served. Raises :class:`AmbiguousName`, or an error of the source."""
     explained = await source.local_explanation(subject)
-    if isinstance(explained, Exception):  # the subject may be a host name
+    if isinstance(explained, Exception) or explained.get("is_called"):  # only the leases can tell whom the name means
         known_as = await _resolved(source, subject)
         if known_as:
             explained = await source.local_explanation(known_as)
@@ -74,6 +75,8 @@ async def _resolved(source: Source, name: str) -> str | None:
     leases = relevant(list(filter(_name_filter(name), await source.leases_about(name, 4))))
     if not leases:
         return only_device(name, {row["duid"]: row["address"] for row in relevant(await source.leases_about(name, 6))})
+    if len({row.get("called") for row in leases}) == 1 and "called" in leases[0]:
+        leases = latest_first(leases)[:1]  # the others are of the device's former MAC addresses
     devices = holders(leases)
     if read_client_id(name) is None:  # an identifier means one client, even with several MAC addresses
         only_device(name, {device: row["address"] for device, row in devices.items()})
@@ -103,7 +106,9 @@ def _name_filter(name: str) -> Callable[[Row], bool]:
     """Build a filter for clients with this host name or identifier."""
     if identifier := read_identifier(name):
         return lambda row: identifier in identifiers_of(row)
-    return lambda row: is_called(name, row["hostname"])
+    return lambda row: (
+        is_called(name, row["hostname"]) or ("called" in row and is_called(name, row["label"], row["called"]))
+    )
 
 
 def _ipv6_subjects(subject: str, explained: replies.LocalExplanation, clients: Sequence[Row]) -> list[str]:

@@ -445,6 +445,7 @@ class LeaseFields(TypedDict):
     former_host: NotRequired[Annotated[bool, "The address is kept for the unknown host of a removed reservation"]]
     maker: NotRequired[Annotated[str | None, "Device vendor; only in swarm-wide client lists"]]
     label: NotRequired[Label]
+    called: NotRequired[Annotated[str, "The first `called` of the client's reservation, if that has any"]]
 
 
 class Lease(Binding, LeaseFields):
@@ -562,6 +563,8 @@ class LocalExplanation(TypedDict):
     duid: NotRequired[Annotated[str, "The subject, if it is a DHCPv6 client"]]
     dns_name: NotRequired[Annotated[str, "The name that this server publishes for the address"]]
     dns: NotRequired[Annotated[str, "A sentence with the DNS name, or with the reason why there is none"]]
+    is_called: NotRequired[Annotated[bool, "The subject names a reservation whose device may have another MAC address"]]
+    reservation: NotRequired[Annotated[str, "The sentences about the device's reserved IPv4 address"]]
     denial: NotRequired[Annotated[str, "The sentence that says that the configuration denies the device"]]
     options: NotRequired[Annotated[GivenOptions, "What this server gives to the holder of the IPv4 address"]]
     in_pool: NotRequired[bool]

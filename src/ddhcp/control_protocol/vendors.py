@@ -17,9 +17,17 @@ with Path(__file__).with_name("vendors.txt").open("rb") as _file:
 
 def vendor_of(mac: str) -> str | None:
     """Return the vendor of a MAC address such as 02:00:5E:10:00:01, or None."""
-    digits = mac.replace(":", "")[:_PREFIX_CHARACTERS].upper()
     is_absent = not mac.strip("0:")  # as with InfiniBand
-    return None if is_absent or int(digits[:2], 16) & _LOCALLY_ADMINISTERED else _look_up(digits)
+    return None if is_absent or _is_private(mac) else _look_up(mac.replace(":", "")[:_PREFIX_CHARACTERS].upper())
+
+
+def vendor_text(mac: str | None, vendor: str | None) -> str | None:
+    """Return what to show people as a device's vendor: for a locally administered MAC address, why it has none."""
+    return vendor or ("private address" if mac and _is_private(mac) else None)
+
+
+def _is_private(mac: str) -> bool:
+    return bool(int(mac[:2], 16) & _LOCALLY_ADMINISTERED)
 
 
 @lru_cache(maxsize=4096)

@@ -23,6 +23,7 @@ Each of these questions has one owner:
 
 * what a client's key holds: ``../dhcp/keys.py``
 * whether a request or record is from a lease's client: ``relation`` in ``state/relation.py``
+* whether a lease is that of a reservation's host: ``belongs_to`` in ``state/relation.py``
 * whether this node is in a mesh or on a LAN: ``state/pool_sharing.py``
 * whether a peer is a partner: ``membership/layout.py``
 * how long a lease is, and why: ``LeaseTimes.length`` in ``bindings/lease_time.py``

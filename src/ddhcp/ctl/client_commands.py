@@ -112,7 +112,6 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if not has_content and not client.reservations:
         suggested = _address_to_suggest(daemon, device)
         raise CtlError(f"{device} has no address now; give one: ddhcpctl reserve {device} {suggested}")
-    is_named = not (client.mac or client.identifier or client.address or client.address6)
     reply = _ask(
         daemon,
         options,
@@ -121,7 +120,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         address=address,
         subnet=options.subnet,
         device_name=client.name,
-        chosen_as=(client.name or options.subject) if is_named else None,
+        chosen_as=(client.name or options.subject) if client.is_name else None,
         affected=True,
         limit=_reply_limit(options),
         **settings,
@@ -306,16 +305,28 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
         lines += [device for host in reply["hosts"] if host["deny"] for device in reserved_device(host)]
         return _say(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
+    outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
+    if keys := _entries_to_deny(daemon, client, is_removal=options.remove):
+        values = {"deny": "" if options.remove else "true"}
+        edits = [_ask(daemon, options, commands.SET_ENTRY, form="reservation", key=key, values=values) for key in keys]
+        return _report(options, edits[-1], f"{options.subject} {outcome}, whichever MAC address it has.")
     names = client.require_device_preferring_mac()  # the deny list has only MAC addresses
-    if options.remove:
+    if options.remove and not client.called_reservations:
         # A device that shared its MAC address with others was denied by its identifier, and must be allowed by it too.
         exact_name = client.require_device()[0]
         if read_identifier(exact_name) and any(host["deny"] for host in daemon.reservations(exact_name)["hosts"]):
             names = (exact_name,)
     command = commands.ALLOW if options.remove else commands.DENY
     answers = [_ask(daemon, options, command, mac=name, device_name=client.name, affected=True) for name in names]
-    outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
     return _report(options, answers[-1], *(f"{name} {outcome}." for name in names))
+
+
+def _entries_to_deny(daemon: Daemon, client: ClientLookup, *, is_removal: bool) -> list[str]:
+    """Return the keys of the shared reservations to deny or allow as a whole, since their device may change its MAC."""
+    hosts = [host for host in client.called_reservations if host["deny"] or not is_removal]
+    names = {host["called"][0] for host in hosts}
+    found = [daemon.ask(commands.CONFIG_ENTRIES, form="reservation", about=name) for name in sorted(names)]
+    return [entry["key"] for reply in found for entry in reply["entries"] if "called" in entry["values"]]
 
 
 def release(daemon: Daemon, options: argparse.Namespace) -> Printed:
@@ -347,7 +358,8 @@ def _leases_to_release(client: ClientLookup) -> dict[str, Object]:
     if client.duid and active6:
         return active6
     # With DHCPv6 leases to fall back on, it is no error if the subject matches no single device.
-    active = client.active_leases(client.device_if_unique() if active6 else client.require_device())
+    device = client.present_macs() or (client.device_if_unique() if active6 else client.require_device())
+    active = client.active_leases(device)
     return {row["address"]: {"mac": row["mac"], "client_id": row.get("client_id")} for row in active} or active6
 
 
@@ -406,7 +418,7 @@ def _query_history(daemon: Daemon, options: argparse.Namespace) -> list[replies.
 
 def _names_in_history(client: ClientLookup) -> DeviceNames:
     """Return a device's names for a search of the history: a DUID that was given, and else preferably MAC addresses."""
-    names = client.device_if_unique()
+    names = client.present_macs() or client.device_if_unique()
     return client.require_device_preferring_mac() if names and not client.duid else names
 
 

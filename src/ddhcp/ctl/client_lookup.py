@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from ..console.addresses import read_ipv4, read_mac
 from ..control_protocol import client_ids, commands
-from ..control_protocol.devices import device_id, host_identifiers, lease_identifiers, running
+from ..control_protocol.devices import device_id, host_identifiers, latest_first, lease_identifiers, running
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from ..control_protocol.name_lookup import holders, is_ambiguity, is_called, only_device, relevant
 from .connection import CtlError
@@ -39,7 +39,7 @@ class ClientLookup:
 
     The attributes say what kind of subject was given: ``address`` is set for an IPv4 address, ``address6`` for an IPv6
     address or prefix, ``mac`` for a MAC address, ``duid`` for a DUID, and ``identifier`` for a DUID or a client
-    identifier. If none is set, the subject is a name.
+    identifier. If none is set, the subject ``is_name``.
 
     ``name`` is set once a lookup has found the device by a lease with a host name.
     """
@@ -59,6 +59,7 @@ class ClientLookup:
         self.name: str | None = None
         self.address = None if address is None else str(address)
         self.mac = None if mac is None else mac.hex(":").upper()
+        self.is_name = not (self.mac or self.identifier or self.address or self.address6)
 
     def _matches(self, address: str | None, macs: list[str], *names: str | None) -> bool:
         """Return whether the subject refers to a lease or reservation with these fields."""
@@ -79,6 +80,17 @@ class ClientLookup:
         if self.address6:
             return [row for row in rows if self.address6 in (row.get("address6"), row.get("prefix"))]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
+
+    @property
+    def called_reservations(self) -> list[Mapping[str, Any]]:
+        """The reservations that have the subject as their name, and know their device by the name that it sends."""
+        return [host for host in self.reservations if host.get("called")] if self.is_name else []
+
+    def present_macs(self) -> DeviceNames:
+        """Return the MAC addresses of the running leases of :attr:`called_reservations`, or else of the last one."""
+        leases = self._leases(self._subject) if self.called_reservations else []
+        latest = running(leases) or latest_first(leases)[:1]
+        return tuple(dict.fromkeys(lease["mac"] for lease in latest))
 
     def _reserved_for(self, identifier: bytes) -> list[replies.Host]:
         """Return the reservations that list a DUID or client identifier."""
@@ -139,7 +151,7 @@ class ClientLookup:
 
         A MAC address that other IPv4 clients use too does not count.
         """
-        names = self.require_device()
+        names = self.present_macs() or self.require_device()
         is_by_mac = client_ids.read_identifier(names[0]) is None
         if is_by_mac:
             return names

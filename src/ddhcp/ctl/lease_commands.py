@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..control_protocol import commands
 from ..control_protocol.client_search import FIRST_CURSORS, Ranking, is_in_order, less_complete, matcher, with_vendor
+from .connection import CtlError
 from .daemon_client import STREAMING_PAGE_SIZE, Daemon, Object, Printed, UnsupportedByClassic
 from .streaming import show_rows
 
@@ -119,7 +120,11 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     def table(rows: Sequence[replies.Lease]) -> None:
         show(options, lambda: views.clients(rows, _is_search(options)))
 
-    if shown4 or not shown6:  # if there are no leases at all, the empty IPv4 table says so
+    refused = [] if shown4 or shown6 or options.state else _refused_devices(daemon, options.search)
+    if refused:
+        print("No lease matches, but this server has refused such a device.\n", flush=True)
+        show(options, lambda: views.refusals(refused))
+    elif shown4 or not shown6:  # if there are no leases at all, the empty IPv4 table says so
         show_rows(iter(shown4), table, views.CLIENT_COLUMNS, views.client_cells)
     _show_ipv6(options, shown6, is_below=bool(shown4))
     more4 = ranking4.total - len(shown4)
@@ -131,6 +136,18 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
         print(f"ddhcpctl: {more} more are not shown; --limit 0 shows all", file=sys.stderr)
     warn_missing(nodes)
     return None
+
+
+def _refused_devices(daemon: Daemon, search: str | None) -> list[replies.Refusal]:
+    """Return the devices that match a search, and have asked this server for an address in vain."""
+    if not search:
+        return []
+    try:
+        rows = daemon.ask(commands.REFUSED).get("refused", [])
+    except CtlError:  # versions before 0.7 lack the command
+        return []
+    matches = matcher(search)
+    return [row for row in rows if matches(with_vendor({"mac": row["mac"], "hostname": row["hostname"]}))]
 
 
 def _show_ipv6(options: argparse.Namespace, rows: Sequence[Printed], *, is_below: bool) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from ..console.durations import expiry
 from ..control_protocol.client_ids import PREFIX, device_of
+from ..control_protocol.vendors import vendor_of, vendor_text
 from .address_counts import available, withheld
 from .daemon_client import Object
 from .formatting import (
@@ -137,14 +138,14 @@ def lease_cells(row: replies.Lease) -> tuple[str, ...]:
 CLIENT_COLUMNS = (
     ("address", 15),
     ("name", 16),
-    ("vendor", 13),
+    ("vendor", 15),
     ("server", 12),
     ("expires", 8),
     ("seen", 7),
     ("MAC address", 17),
     ("connected", 0),
 )
-VENDOR_CHARACTERS = 12  # width of the vendor column
+VENDOR_CHARACTERS = 12  # of a vendor's name
 _WIDTHS = (100, 115)  # the terminal widths that the last two columns of clients and of nodes need
 
 
@@ -165,9 +166,24 @@ def client_cells(row: replies.Lease) -> tuple[str, ...]:
     is_running = row["state"] == "leased"
     left = expiry(row["expires_in_s"]) if is_running else row["state"]
     connected = duration(row["there_s"] if is_running else None)
-    vendor = row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip()
+    vendor = vendor_text(row["mac"], row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip())
     cells = (row["address"], row.get("label") or row["hostname"] or device_of(row), vendor, row["node"], left)
     return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row.get("hardware_address", row["mac"]), connected)))
+
+
+def refusals(rows: Sequence[replies.Refusal]) -> RenderableType:
+    """Render refused devices, grouped by their reason."""
+    if not rows:
+        return text("No device of the last hour is still refused by this server.", "dim")
+    parts: list[RenderableType] = []
+    for why in dict.fromkeys(row["why"] for row in rows):
+        devices = table("device", "name or vendor", "subnet", "asked")
+        for row in (each for each in rows if each["why"] == why):
+            name = row["hostname"] or vendor_text(row["mac"], row["mac"] and vendor_of(row["mac"]))
+            asked = f"{duration(row['heard_ago_s'])} ago"
+            devices.add_row(text(row["mac"] or row["duid"]), text(name), text(row["network"]), text(asked))
+        parts += [text(""), text(f"{why[:1].upper()}{why[1:]}:", "yellow"), devices]
+    return Group(*parts[1:])  # without the empty line before the first reason
 
 
 _WHY_MISSING = {

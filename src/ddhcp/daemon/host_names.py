@@ -16,6 +16,7 @@ from ..core.policy import Policy, Reservation, finder
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
 from ..dhcp import Message
+from ..dhcp.constants import ETHERNET_ADDRESS_SIZE
 from ..primitives.identifiers import ScopeNumber
 
 _FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; all from this one on are IPv6
@@ -82,28 +83,42 @@ class HostNames:
 
     def __init__(self, policy: Policy) -> None:
         hosts = policy.hosts
-        self._hosts = HostFinder(policy) if any(map(attrgetter("hostname"), hosts.reservations)) else None
+        called = [host for host in hosts.special if host.hostnames]
+        self.finder = HostFinder(policy)
+        self._has_names = any(map(attrgetter("hostname"), hosts.reservations))
+        self._called_names = {name.lower() for host in called for name in host.hostnames}
+        self._called_macs = {mac for host in called for mac in host.hardware_addresses}
+        self._called_by_given_name = {host.hostname.lower(): host for host in called if host.hostname}
         self._by_address = hosts.by_address
         self._by_address6 = {each.address6: each for each in hosts.special if each.address6 is not None}
 
-    @property
-    def has_any(self) -> bool:
-        """Whether any host reservation has a host name."""
-        return self._hosts is not None
+    def called_host(self, lease: StoredLease, *, is_report: bool = False) -> Reservation | None:
+        """Return the reservation of a lease's client, if that reservation has a name that its host sends.
+
+        Such a host may change its MAC address. ``is_report``: the lease is from a peer's list of clients, which has a
+        reserved host name in place of the one that was sent.
+        """
+        name = lease.hostname.lower()
+        if is_report and name in self._called_by_given_name:
+            return self._called_by_given_name[name]
+        if name not in self._called_names and lease.chaddr[:ETHERNET_ADDRESS_SIZE] not in self._called_macs:
+            return None  # this saves the costly lookup
+        host = self.finder.of_lease(lease)
+        return host if host is not None and host.hostnames else None
 
     def configured(self, lease: StoredLease) -> bytes:
         """Return the host name reserved for a lease's client, or b""."""
-        if self._hosts is None:
+        if not self._has_names:
             return b""
         if lease.address >= FIRST_SLOT:
-            return self._configured6(self._hosts, lease)
+            return self._configured6(lease)
         host = self._by_address.get(lease.address)
-        if host is not None and host.recognises(lease.identity, lease.chaddr):
+        if host is not None and host.recognises(lease.identity, lease.chaddr, lease.hostname):
             return host.hostname
-        host = self._hosts.of_lease(lease)
+        host = self.finder.of_lease(lease)
         return host.hostname if host is not None else b""
 
-    def _configured6(self, hosts: HostFinder, lease: StoredLease) -> bytes:
+    def _configured6(self, lease: StoredLease) -> bytes:
         binding = lease.binding6
         host = self._by_address6.get(binding.address)
         if host is not None and not binding.is_prefix:
@@ -112,7 +127,7 @@ class HostNames:
             # certain only if the client's MAC address is known, and the reservation matches by MAC or DUID alone.
             if is_listed or not binding.mac or host.ports or host.hostnames:
                 return host.hostname
-        host = hosts.of_lease(lease)
+        host = self.finder.of_lease(lease)
         return host.hostname if host is not None else b""
 
     def of(self, lease: StoredLease) -> bytes:

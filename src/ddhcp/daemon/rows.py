@@ -76,6 +76,11 @@ def hostname_text(hostname: bytes) -> str | None:
     return hostname.decode("utf-8", "backslashreplace") or None
 
 
+def called_text(host: Reservation | None) -> str:
+    """Return the first name by which a reservation knows its device, or ""."""
+    return "" if host is None else hostname_text(host.hostnames[0]) or ""
+
+
 def mac_of(lease: StoredLease) -> bytes:
     """Return the MAC address of a lease's client; b"" if DHCPv6 has not revealed it."""
     return lease.chaddr[:ETHERNET_SIZE] if lease.address < FIRST_SLOT else lease.binding6.mac
@@ -123,11 +128,13 @@ def lease_row(
     owner: NodeIdentity,
     inspect: Inspection,
     shortened_end: float | None = None,
+    called_host: Reservation | None = None,
 ) -> replies.AnyLease:
     """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
 
     ``seen`` says at which node the client was last heard, and ``owner`` is the peer that owns the lease's block.
-    ``shortened_end``: the end of the client's lease, if its address is held for longer.
+    ``shortened_end``: the end of the client's lease, if its address is held for longer. ``called_host``: the
+    client's reservation, if that has ``called``.
 
     In the row, ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's
     owner, None for this node. ``node``: name or address of the node that has served the client for ``there_s``
@@ -151,6 +158,8 @@ def lease_row(
         "heard_ago_s": _ago(seen.heard_at, now) if seen is not None else None,
         "reserved": inspect.is_for_a_host(lease.address),
     }
+    if called_host is not None:
+        fields["called"] = called_text(called_host)
     if shortened_end is not None:
         fields["held_s"] = fields["expires_in_s"]
         fields["expires_in_s"] = math.ceil(shortened_end - now)

@@ -102,3 +102,15 @@ def test_a_router_that_keeps_naming_withdrawn_leases_gets_one_short_t1(servers, 
         lan.run_for(WITHDRAWN_RETRY_S)
     assert timers[0] == WITHDRAWN_RETRY_S
     assert min(timers[1:]) > LEASE_S / 4
+
+
+def test_a_host_gets_its_reserved_address_from_a_node_that_forwards_the_request():
+    """A forwarded request has no MAC address, so the owner cannot check the reservation itself."""
+    lan = Lan6(replicas=0, policy=Policy(subnets6=(SUBNET,), reservations=(host(),)))
+    client = lan.client(kinds=(NA,), at=0)
+    assert client.boot() == [ADDRESS]
+    lan.run_for(60)
+    client.send(c.RELEASE)
+    lan.run_for(60)
+    client.at = 1
+    assert client.boot() == [ADDRESS]

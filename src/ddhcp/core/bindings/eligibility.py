@@ -21,13 +21,13 @@ from ..authority.authority import Authority
 from ..authority.standing import Standing
 from ..compat.capabilities import applies_policy, plan_differs
 from ..identity.peer import Peer
-from ..policy import Probe
+from ..policy import Probe, Reservation
 from ..pool import FIRST_SLOT
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, is_taken
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.relation import OTHER_IDENTIFIER, Relation, has_hardware, may_be_guest
+from ..state.relation import OTHER_IDENTIFIER, Relation, belongs_to, has_hardware, may_be_guest
 from .client_request import Applicant
 from .granting import Granting
 from .lease_time import LeaseTimes
@@ -250,10 +250,19 @@ class Eligibility(Component):
             # Through a peer, even the same identifier is refused on other hardware: a forwarded REQUEST carries no
             # identifier, and is matched by hardware address alone. Only the simulator turns the safeguard off.
             return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
-        if not is_own:
+        if not is_own and not self._may_replace_namesake(client, holder, request_type):
             return Refusal.IN_USE
-        # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
+        # The same identifier or name on other hardware: a new MAC address, or a clone while the original runs.
         return self._check_own_by_probe(client, address, now) if holder.state in HELD else None
+
+    def _may_replace_namesake(self, client: Applicant, holder: Lease, request_type: RequestType) -> bool:
+        """Return whether a client may be the holder of its reserved address, after changing its private MAC address.
+
+        Two devices may send one name. So the client must not be using the address, and a probe must be possible.
+        """
+        host = self._leases.plan.reservation(holder.address)
+        is_hosts = host is not None and holder.state in HELD and belongs_to(holder, host)
+        return is_hosts and not is_renewal(request_type) and self._can_probe(client)
 
     def _check_guest(self, client: Applicant, holder: Lease, request_type: RequestType, now: float) -> Refusal | None:
         """Decide about a client that has a reserved host's MAC address, but another client identifier.
@@ -340,7 +349,7 @@ class Eligibility(Component):
     def _is_available(self, client: Applicant, address: Address, request_type: RequestType, is_reserved: bool) -> bool:
         """Return whether an unbound address may go to this client, which must not already lease another one."""
         # Step 1 has already matched the client to any reservation of the address.
-        if not self._leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
+        if not self._leases.is_available_to(address, client.key, client.chaddr):
             return False
         if is_reserved:
             # The block may have leases that this node does not know.
@@ -460,15 +469,15 @@ class Eligibility(Component):
         is_earlier_request = last.at < now - SAME_GRANT_S  # rather than a duplicate of the present one
         return is_ending and is_unrenewed_since and is_earlier_request
 
-    def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address) -> Applicant:
-        """Describe the client for which ``peer`` asks about ``address``.
-
-        A ddhcp peer has seen the whole message, and has matched it to the subnet and reservation.
-        """
+    def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address, name: bytes | None = None) -> Applicant:
+        """Describe the client for which ``peer`` asks about ``address``. ``name``: None if the peer cannot tell it."""
         plan = self._leases.plan
         reservation = plan.reservation(address)
-        if reservation is not None and not applies_policy(peer) and not reservation.recognises(key, chaddr):
-            reservation = None
+        if reservation is not None and not _is_left_to(peer, reservation, address, has_name=name is not None):
+            last = self._leases.at(address)
+            last_name = last.hostname if last is not None and has_hardware(last, chaddr) else b""
+            if not reservation.lists(key, chaddr) and not reservation.is_called(name or last_name):
+                reservation = None
         return Applicant(key, chaddr, plan.scope_at(address) or HOME_SCOPE, reservation, SHORTEST_GRANT_S, peer)
 
     def _is_same_host(self, client: Applicant, holder: Lease) -> bool:
@@ -478,12 +487,10 @@ class Eligibility(Component):
         if reservation is None or (peer is not None and not applies_policy(peer)):
             return False
         # Example: an address is reserved and leased to its host. A peer that lacks the reservation forwards the REQUEST
-        # of the address's former client, which must not get the address. So the peer's match of the reservation counts
-        # only if this node cannot check it, and both have the same configuration.
-        if peer is not None and not has_hardware(holder, client.chaddr) and not reservation.lists(b"", client.chaddr):
-            can_check_here = holder.address < FIRST_SLOT and reservation.is_by_mac_alone
-            if can_check_here or plan_differs(peer):
-                return False
+        # of the address's former client, which must not get the address.
+        is_unchecked = not has_hardware(holder, client.chaddr) and not reservation.lists(b"", client.chaddr)
+        if peer is not None and is_unchecked and plan_differs(peer):
+            return False
         return self._leases.is_reservation_holder(holder, client.key, client.chaddr)
 
     def _has_other_lease(self, client: Applicant, address: Address) -> bool:
@@ -492,3 +499,15 @@ class Eligibility(Component):
         if other is None or other.state is not LEASED or other.address == address:
             return False
         return self.policy_mismatch(client, other.address) is None
+
+
+def _is_left_to(peer: Peer, reservation: Reservation, address: Address, *, has_name: bool) -> bool:
+    """Return whether to take a peer's word that its client matches a reservation, which that peer may lack.
+
+    A ddhcp peer has seen the whole message. Its word counts only for what it does not pass on.
+    """
+    if not applies_policy(peer):
+        return False
+    if address >= FIRST_SLOT or reservation.client_ids or reservation.duids or reservation.ports:
+        return True
+    return not reservation.is_by_mac_alone and not has_name and not plan_differs(peer)

@@ -258,7 +258,7 @@ class Granting(Component):
             # If the client may return to the old address, another member's grant of it may be on its way. The release
             # then counts as older than such a grant.
             host = self._leases.plan.reservation(other.address)
-            may_return = host is None or host.recognises(other.identity, other.chaddr)
+            may_return = host is None or host.recognises(other.identity, other.chaddr, other.hostname)
             must_move = isinstance(client, ClientRequest) and not client.is_discover and self._must_move(other, chosen)
             self._termination.release(other.address, now, is_delayed=may_return and not must_move)
 

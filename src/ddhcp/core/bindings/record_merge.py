@@ -23,7 +23,7 @@ from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, ROUNDING_S, SELF, UNIDENTIFIED, Lease, LeaseState
-from ..state.relation import relation
+from ..state.relation import belongs_to, relation
 from .expiry_agreement import ExpiryAgreement
 from .grant_order import (
     GrantOrder,
@@ -129,9 +129,10 @@ class RecordMerger(Component):
     def _names_same_host(self, ours: Lease, record: AddressRecord) -> bool:
         """Return whether a record names a lease's client, or another identity of the host that has it reserved."""
         reservation = self._leases.plan.reservation(ours.address)
-        if reservation is None or not reservation.recognises(record.identity, record.chaddr):
-            return relation(ours, record.identity, record.chaddr).owns
-        return relation(ours, record.identity, record.chaddr, reservation).is_same_host
+        related = relation(ours, record.identity, record.chaddr)
+        if reservation is None or not reservation.recognises(record.identity, record.chaddr, record.hostname):
+            return related.owns
+        return related.is_same_host or belongs_to(ours, reservation)
 
     def _wins_over_newer(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether this node's running lease wins over a peer's newer record.

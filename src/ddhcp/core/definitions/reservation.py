@@ -119,15 +119,17 @@ class Reservation:
         """Whether a hardware address is all that can match this reservation."""
         return not (self.client_ids or self.duids or self.hostnames or self.ports)
 
-    def recognises(self, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether this reservation may be that of a client with this identity and chaddr.
+    def recognises(self, identity: bytes, chaddr: bytes, hostname: bytes = b"") -> bool:
+        """Return whether this reservation may be that of a client with this identity, chaddr and host name.
 
-        ``identity`` is as from :func:`ddhcp.dhcp.identity`. A host name or relay port cannot be checked from these two
-        values. So a reservation that has a relay port, or only host names, matches any client here: the node that saw
-        the request has checked it.
+        ``identity`` is as from :func:`ddhcp.dhcp.identity`. A relay port cannot be checked from these values. So a
+        reservation that has one matches any client here: the node that saw the request has checked it.
         """
-        has_identifiers = bool(self.hardware_addresses or self.client_ids or self.duids)
-        return self.lists(identity, chaddr) or not has_identifiers or bool(self.circuit_ids or self.remote_ids)
+        return self.lists(identity, chaddr) or self.is_called(hostname) or bool(self.circuit_ids or self.remote_ids)
+
+    def is_called(self, hostname: bytes) -> bool:
+        """Return whether a name that a client has sent is one of this reservation's ``hostnames``."""
+        return any(name.lower() == hostname.lower() for name in self.hostnames)
 
     def lists(self, identity: bytes, chaddr: bytes) -> bool:
         """Return whether a client matches one of this reservation's MACs, client identifiers or DUIDs."""

@@ -30,7 +30,7 @@ from ..policy import Reservation
 from ..state.component import Component
 from ..state.failover_times import margin_s
 from ..state.lease import KEPT, LEASED, SELF, Lease
-from ..state.relation import is_listed
+from ..state.relation import belongs_to
 from ..state.replica_sets import NOBODY
 from ..wiring import Components
 from .waits import WaitInspection
@@ -92,7 +92,8 @@ class ForecastInspection(Component):
     def of_reservation(self, address: Address, host: Reservation, now: float) -> Forecast:
         """Return when a host gets an address that is reserved for it now."""
         if (lease := self._binding(address)) is not None:
-            return Forecast() if _belongs_to(lease, host) else self._until_binding_ends(lease, host, now)
+            is_hosts = belongs_to(lease, host) or _is_at_port_of(lease, host)
+            return Forecast() if is_hosts else self._until_binding_ends(lease, host, now)
         if not self._needs_allocator(address, host, now):
             return Forecast()
         # The address is treated like a free dynamic one. Waits may run here, at a partner, or begin with a takeover.
@@ -237,10 +238,8 @@ class ForecastInspection(Component):
         return partners + [peer for peer in map(self._peers.get, nodes) if peer is not None and peer not in partners]
 
 
-def _belongs_to(lease: Lease, host: Reservation) -> bool:
-    """Return whether a binding is a host's, also by the name or the switch port that the binding has recorded."""
-    if is_listed(lease, host) or lease.hostname.lower() in map(bytes.lower, host.hostnames):
-        return True
+def _is_at_port_of(lease: Lease, host: Reservation) -> bool:
+    """Return whether a binding has recorded a host's switch port."""
     relay = suboptions(lease.relay_info if lease.ipv6 is None else lease.ipv6.encoded())
     wanted = ((host.circuit_ids, RELAY_CIRCUIT_ID), (host.remote_ids, RELAY_REMOTE_ID))
     return bool(host.ports) and all(relay.get(code) in ids for ids, code in wanted if ids)

@@ -30,7 +30,7 @@ from ..state.lease import KEPT, SELF, Lease
 from ..state.ledger import Row
 from ..state.peers import Peers
 from ..state.ranks import TRUSTED
-from ..state.relation import is_listed
+from ..state.relation import belongs_to
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
 from ..wiring import Components
@@ -281,7 +281,7 @@ class WaitInspection(Component):
         if host is None:
             return self._leases.plan.is_dynamic(address)
         if lease is not None:
-            return not is_listed(lease, host)  # the binding is another client's
+            return not belongs_to(lease, host)  # the binding is another client's
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 

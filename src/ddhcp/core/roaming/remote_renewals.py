@@ -26,7 +26,7 @@ from ..bindings.eligibility import FORWARDED, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
 from ..bindings.lease_time import Length
 from ..bindings.termination import Termination
-from ..compat.capabilities import follows_redirects, has_narrow_slots, retries_elsewhere
+from ..compat.capabilities import follows_redirects, has_narrow_slots, reads_forwarded_names, retries_elsewhere
 from ..compat.classic import decode_address, encode_address
 from ..identity.peer import Peer
 from ..ownership.ownership import Ownership
@@ -115,7 +115,8 @@ class RemoteRenewals(Component):
             is_ambiguous = not any(message.chaddr) and lease.state not in ASSIGNED
             if not is_conflict_record and not is_ambiguous:
                 key = lease.identity
-        client = self._eligibility.at_peer(peer, key, message.chaddr, address)
+        name = b"" if reads_forwarded_names(peer) else None  # such a peer also sends a client's name, if there is one
+        client = self._eligibility.at_peer(peer, key, message.chaddr, address, named.hostname if named else name)
         refusal = self._eligibility.refusal(client, address, FORWARDED, now)
         if refusal is None:
             self._renew(message, address, client if named is None else _NamedApplicant(client, named), peer, now)

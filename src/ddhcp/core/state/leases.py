@@ -314,15 +314,9 @@ class LeaseTable(FreeAddresses):
         is_reserved = self.plan.reservation(address) is not None and (lease is None or lease.state not in TAKEN)
         return address in block.free or is_reserved
 
-    def is_available_to(
-        self, address: Address, identity: bytes, chaddr: bytes, *, is_matched_by_peer: bool = False
-    ) -> bool:
-        """Return whether ``address`` is free, or reserved for this client and not bound to another host.
-
-        ``is_matched_by_peer``: a ddhcp peer that saw the whole request has matched the reservation.
-        """
-        reservation = self.plan.reservation(address)
-        if reservation is None:
+    def is_available_to(self, address: Address, identity: bytes, chaddr: bytes) -> bool:
+        """Return whether ``address`` is free or, if it is reserved for this client, not bound to another host."""
+        if self.plan.reservation(address) is None:
             return self.is_free(address)
         block = self._find_block(address)
         lease = self.at(address)
@@ -330,7 +324,6 @@ class LeaseTable(FreeAddresses):
             block is not None
             and address not in self._blocked
             and (lease is None or lease.state not in TAKEN or self.is_reservation_holder(lease, identity, chaddr))
-            and (is_matched_by_peer or reservation.recognises(identity, chaddr))
         )
 
     def oldest_offer(self, scope: ScopeNumber) -> Lease | None:

@@ -77,8 +77,13 @@ def _is_same_clone(bound_key: bytes, key: bytes, chaddr: bytes) -> bool:
     return bound_key == keys.for_clone(key, chaddr) or key == keys.for_clone(bound_key, chaddr)
 
 
+def belongs_to(lease: Lease, reservation: Reservation) -> bool:
+    """Return whether a lease is that of a reservation's host, by an identifier or by the name that it has sent."""
+    return is_listed(lease, reservation) or reservation.is_called(lease.hostname)
+
+
 def is_listed(lease: Lease, reservation: Reservation) -> bool:
-    """Return whether a reservation names the client of a lease."""
+    """Return whether a reservation lists an identifier of a lease's client."""
     if lease.address < FIRST_SLOT:  # IPv4; the numbers from there on stand for IPv6 addresses and prefixes
         return reservation.lists(lease.identity, lease.chaddr)
     return is_listed6(lease.binding6, reservation)

@@ -31,6 +31,7 @@ from ..rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
 from ..runtime.deferred import Deferred, settled
 from .families import cursor_text
 from .lease_list import LeaseList
+from .reservation_list import is_about
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -210,10 +211,13 @@ class ClientList:
         mac = read_mac(subject)
         wanted = subject.strip().lower()
         names = self._leases.names()
+        hosts = [host for host in self._node.config.policy.hosts.special if host.hostnames and is_about(subject, host)]
 
         def matches(client: AnyClient) -> bool:
             if mac is not None:
                 return (client.chaddr if isinstance(client, StoredLease) else client.client.mac)[:ETHERNET_SIZE] == mac
+            if hosts and names.called_host(self._lease(client), is_report=isinstance(client, ReportedLease)) in hosts:
+                return True
             name = names.of(client) if isinstance(client, StoredLease) else client.client.name
             return (hostname_text(name) or "").lower() == wanted
 
@@ -262,7 +266,10 @@ class ClientList:
             end = shortened_end_of(source.client, source.at)
         else:
             end = inspect.shortened_end(lease)
-        return lease_row(lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect, shortened_end=end)
+        return lease_row(
+            lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect, shortened_end=end,
+            called_host=self._leases.names().called_host(lease, is_report=isinstance(source, ReportedLease)),
+        )  # fmt: skip
 
     def _owner(self, client: ReportedLease, now: float) -> NodeIdentity:
         """Return the owner of a reported lease. A node also reports the leases that it renews for their owner."""

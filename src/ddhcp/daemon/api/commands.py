@@ -14,7 +14,7 @@ restarts. Host reservations are made by ``reserve-host``.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from ipaddress import AddressValueError, IPv4Address
 from typing import TYPE_CHECKING, Any, cast
@@ -24,6 +24,7 @@ from ...control_protocol.commands import Command, Reply
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
 from ...core import Node, Pool, dotted
 from ...core import events as e
+from ...core.policy import Reservation
 from ...core.pool import FIRST_SLOT
 from ...core.state.blocks import BlockState
 from ...dhcp.constants import CHADDR_SIZE
@@ -364,9 +365,11 @@ class Api:
             return self._with_dns_name(self._explainer6.address(prefix), prefix.first)
         if (duid := read_duid(subject)) is not None:
             return self._explainer6.client(duid)
-        chaddr = parse_mac(subject) or self._reserved_device(subject) or self._hosts.device_called(subject)
+        hosts = () if parse_mac(subject) or read_ipv4(subject) else self._hosts.about(subject)
+        chaddr = parse_mac(subject) or self._reserved_device(hosts) or self._hosts.device_called(subject)
         if chaddr is not None:
-            return self._explain_device(chaddr)
+            explained = self._explain_device(chaddr)
+            return {**explained, "is_called": True} if any(host.hostnames for host in hosts) else explained
         if self._has_ipv6 and (named := self._explainer6.called(subject)) is not None:
             return named
         try:
@@ -384,7 +387,8 @@ class Api:
 
         now = self._clock()
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
-        explained = explain_client(self._node, self._pool, chaddr, now, row, self._hosts.explain(chaddr, now))
+        reservation = self._hosts.explain(chaddr, self.host_names().finder, now)
+        explained = explain_client(self._node, self._pool, chaddr, now, row, reservation)
         if self._has_ipv6:
             explained = self._explainer6.with_device(explained, chaddr)
         lease = known_lease(self._node.inspect, chaddr)
@@ -425,9 +429,8 @@ class Api:
             explained["dns"] = f"It has no DNS name: {why}."
         return explained
 
-    def _reserved_device(self, name: str) -> bytes | None:
-        """Return the MAC address reserved under ``name``, preferring one with a local lease."""
-        hosts = () if read_ipv4(name) else self._hosts.about(name)
+    def _reserved_device(self, hosts: Sequence[Reservation]) -> bytes | None:
+        """Return a MAC address of these reservations, preferably one with a local lease."""
         devices = [mac.ljust(CHADDR_SIZE, b"\0") for host in hosts for mac in host.hardware_addresses]
         if not devices:
             return None

@@ -261,6 +261,8 @@ def explain_client(
         "if_nowhere": if_nowhere,
         "former": [dotted(each.address) for each in _former_leases(node, known)],
     }
+    if reservation:
+        explained["reservation"] = " ".join(reservation)
     return with_denial(explained, node, chaddr)
 
 

@@ -15,7 +15,7 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
-from ..rows import binding_fields, hostname_text, ipv4_fields, lease_row
+from ..rows import binding_fields, called_text, hostname_text, ipv4_fields, lease_row
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -65,7 +65,7 @@ class LeaseList:
             last_seen = inspect.sighting(lease.address) if not is_replica else None
             row = lease_row(
                 lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect,
-                shortened_end=inspect.shortened_end(lease),
+                shortened_end=inspect.shortened_end(lease), called_host=names.called_host(lease),
             )  # fmt: skip
             rows.append(row)
         return rows
@@ -99,6 +99,7 @@ class LeaseList:
             else:
                 row = with_vendor(binding_fields(self._node.inspect.slots.binding(lease)))
             row["hostname"] = hostname_text(names.of(lease))
+            row["called"] = called_text(names.called_host(lease))
             row["label"] = self._label_of(row)
             return matches(row)
 

@@ -18,7 +18,7 @@ from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import read_prefix
 from ...control_protocol.name_lookup import is_called, only_device
 from ...core import Node, dotted
-from ...core.host_table import CLIENT_ID, DUID
+from ...core.host_table import CLIENT_ID, DUID, NAME
 from ...core.inspection.service import LEFT_TO_OTHERS
 from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
@@ -29,6 +29,7 @@ from ...settings import dhcp
 from ...settings.addresses import read_ipv4, read_mac
 from ...settings.labels import LABELS
 from ..health.waits import why_reserved_is_withheld
+from ..host_names import HostFinder
 from ..logs.recent import RecentEvents
 from ..rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
 from ..shared_config import labels
@@ -70,11 +71,7 @@ class ReservationList:
             return [] if host is None else [host]
         if mac is not None and ":" in subject:  # in other spellings it can also be a host name
             return hosts.with_mac(mac)
-        return [
-            host
-            for host in self._node.reservations()
-            if mac in host.hardware_addresses or is_called(subject, host.name, hostname_text(host.hostname))
-        ]
+        return [host for host in self._node.reservations() if mac in host.hardware_addresses or is_about(subject, host)]
 
     def _identified(self, client_id: bytes, duid: bytes) -> list[Reservation]:
         """Return the reservations that list this client identifier or this DUID."""
@@ -83,10 +80,8 @@ class ReservationList:
 
     def row(self, host: Reservation) -> replies.Host:
         """Convert a reservation in force to an API row."""
-        mac = next(iter(host.hardware_addresses), b"")
-        label = label_in(host) or self._label_apart(mac)
         subnets = self._subnets(host.address, (*host.subnets, *host.subnets6))
-        return reservation_row(host, label, subnets)
+        return reservation_row(host, self._label_of_host(host), subnets)
 
     def _subnets(self, address: int | None, limited_to: Iterable[object]) -> list[str]:
         """Return the subnet of a reserved IPv4 address, or else the subnets to which the reservation is limited."""
@@ -120,14 +115,21 @@ class ReservationList:
         return page
 
     def label_of_lease(self, row: client_ids.Row) -> str | None:
-        """Return the label of a lease's device. A label for its client identifier wins over one for its MAC address."""
+        """Return the label of a lease's device: that for its client identifier, its MAC address, or else its name."""
         # Any reservation by identifier is among the ``special`` ones. Without those, skip the costly lookup.
         if self._node.config.policy.hosts.special and "client_id" in row:
             client_id, duid, _ = client_ids.identifiers_of(row)
             for host in self._identified(client_id, duid):
                 if label := label_in(host):
                     return label
-        return self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
+        label = self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
+        if label or not row.get("called"):
+            return label
+        hosts = self._node.config.policy.hosts.by_identifier.get(NAME + row["called"].encode().lower(), ())
+        return next(filter(None, map(self._label_of_host, hosts)), None)
+
+    def _label_of_host(self, host: Reservation) -> str | None:
+        return label_in(host) or self._label_apart(next(iter(host.hardware_addresses), b""))
 
     def with_names(self, log: replies.ChangeLog) -> replies.ChangeLog:
         """Add the devices' names to the change log, whose keys have only their identifiers."""
@@ -230,7 +232,7 @@ class ReservationList:
         # DHCPv6 clients are logged too, under a made-up chaddr.
         return [chaddr for chaddr in chaddrs if self._node.inspect.slots.client(chaddr) is None]
 
-    def explain(self, chaddr: bytes, now: float) -> list[str]:
+    def explain(self, chaddr: bytes, finder: HostFinder, now: float) -> list[str]:
         """Describe a client's host reservation, and why the client does not have the reserved address."""
         mac = chaddr[:ETHERNET_SIZE]
         node = self._node
@@ -240,7 +242,10 @@ class ReservationList:
             return [
                 f"The shared configuration reserves {what} for it, but that is not in force on this server: {reason}."
             ]
+        lease = node.inspect.record_of(chaddr)
         host = next(iter(node.config.policy.hosts.with_mac(mac)), None)
+        if host is None and lease is not None:
+            host = finder.of_lease(lease)
         if host is None or host.address is None:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
@@ -279,6 +284,11 @@ class ReservationList:
         if latest is None and inspect.block_at(address, now) is None:
             return "it has sent no request since"  # none is logged here, and no server has claimed the address's block
         return ""
+
+
+def is_about(name: str, host: Reservation) -> bool:
+    """Return whether a name is a reservation's label, its host name, or one by which it knows its device."""
+    return is_called(name, host.name, *map(hostname_text, (host.hostname, *host.hostnames)))
 
 
 def label_in(host: Reservation) -> str | None:

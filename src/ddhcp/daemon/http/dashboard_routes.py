@@ -101,6 +101,7 @@ ENDPOINTS = (
             device=nullable(_DEVICE),
             proposal=mapping("The fields of a reservation for the device, as forms take them"),
             options_by_address=mapping("The `options` of /explain for each of its IPv4 leases"),
+            move=string("When the device gets its reserved IPv4 address, if it has another"),
             dns_names=array(string(), "Its names that this server publishes"),
         ),
         {"subject": string("IP address, prefix, MAC address, DUID or name", minLength=1, maxLength=MAX_SUBJECT)},

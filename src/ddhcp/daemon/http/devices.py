@@ -111,7 +111,7 @@ async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, 
     # The device's reservation may name it by another identifier, or be known only by the leased address.
     other_subjects: list[str] = []
     for lease in leases:
-        other_subjects += filter(None, lease_identifiers(lease))
+        other_subjects += filter(None, (*lease_identifiers(lease), lease.get("called")))
         if lease["reserved"]:
             other_subjects.append(lease["address"])
     for subject in dict.fromkeys(other_subjects):
@@ -190,7 +190,7 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
         device = Device(about, unseen={"mac": explained.get("mac"), "duid": explained.get("duid")})
     if device is None:
         return {**explained, "device": None}
-    details = await _names_and_options(queries, device)
+    details = await _names_and_options(queries, device) | await _move(queries, device)
     return {**explained, "device": device.as_json(), "proposal": device.proposal(), **details}
 
 
@@ -218,6 +218,16 @@ def _widest_name(lease: client_ids.Row) -> str:
     """Return the subject that finds a lease together with all others that may be of the same device."""
     is_dhcp6 = "duid" in lease
     return str(lease["mac"] or lease["duid"]) if is_dhcp6 else client_ids.device_of(lease)
+
+
+async def _move(queries: Queries, device: Device) -> Object:
+    """For a device that has another IPv4 address than its reserved one, say when it will move."""
+    leased = [lease for lease in running(device.leases) if "duid" not in lease]
+    reserved = {host["address"] for host in device.hosts}
+    if not leased or not any(reserved) or any(lease["address"] in reserved for lease in leased):
+        return {}
+    explained = await queries.command(commands.EXPLAIN, subject=leased[0]["mac"])
+    return {"move": explained["reservation"]} if "reservation" in explained else {}
 
 
 async def _names_and_options(queries: Queries, device: Device) -> Object:

@@ -158,6 +158,8 @@ def _keys(values: Values, form: str, about: str) -> list[str]:
         fields = entries.try_parse(key, values[key]) or {}
         if not fields.get(dhcp.HOST_MAC.name) and fields.get(dhcp.HOST_ADDRESS.name) in addresses:
             return True  # the reservation matches by client identifier, name or port, so only its address is known
+        if any(f" {name} " in f" {about} " for name in fields.get(dhcp.HOST_CALLED.name, ())):
+            return True
         if devices:
             return any(not devices.isdisjoint(fields.get(each.name, ())) for each in _IDENTIFYING)
         return not about or any(str(fields[each.name]) == about for each in _NAMING if each.name in fields)

@@ -18,6 +18,9 @@ const leaseState = ({ state, expires_in_s: left }) => (state === "leased" && lef
 
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
 
+// The second digit of a locally administered MAC address has the bit 2 set.
+export const vendorOf = ({ maker, mac }) => maker ?? (/^.[26AE]/i.test(mac ?? "") ? "private address" : null);
+
 // The API calls a device without a lease "reserved" even if it has only a name or options.
 function stateOf({ state, why_not: whyNot, reserved, leases }) {
   if (state === "leased" && leases.every((lease) => leaseState(lease) !== "leased")) return "expired";
@@ -87,13 +90,14 @@ const allow = (mac) => openChange({
   done: "Device allowed.",
 });
 
-// Outside a reservation, only a MAC address can have a label.
-const labelled = ({ id, mac, reserved_as: identifiers }) => (identifiers.includes(id) ? id : mac);
+// Outside a reservation, only a MAC address can have a label. A reservation may list a former one of the device.
+const isMac = (text) => /^(\w\w:){5}\w\w$/.test(text);
+const labelled = ({ id, mac, reserved_as: identifiers }) => (identifiers.includes(id) ? id : identifiers.find(isMac) ?? mac);
 
 const setLabel = (device, version) => openChange({
   title: `Label ${deviceName(device)}`,
   help: `A label is for people, and may be any text. Neither the device nor DNS gets it.${
-    labelled(device) === device.id ? "" : " All devices with this MAC address get it, unless you reserve this one first."}`,
+    labelled(device) === device.id || labelled(device) !== device.mac ? "" : " All devices with this MAC address get it, unless you reserve this one first."}`,
   version,
   fields: () => html`<${Input} label="Label" name="label" defaultValue=${device.label ?? ""} maxlength="64" />`,
   request: (data) => ({ method: "PUT", path: `hosts/${labelled(device)}`, body: { label: data.get("label").trim() } }),
@@ -166,11 +170,12 @@ function Lease({ lease, options }) {
     </li>`;
 }
 
-function Leases({ device: { leases, refusal }, options }) {
+function Leases({ device: { leases, refusal }, options, move }) {
   const runningFirst = leases.toSorted((a, b) => (b.state === "leased") - (a.state === "leased"));
   return html`
     <${Panel} id="leases" aria-label="Addresses">
       ${refusal && html`<p class="warning">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
+      ${move && html`<p id="move" class="warning">${plain(move)}</p>`}
       ${!refusal && leases.length === 0 && html`<${Empty}>This device has no lease.<//>`}
       <ul class="entries">
         ${runningFirst.map((lease) => html`<${Lease} key=${lease.address} lease=${lease} options=${options[lease.address]} />`)}
@@ -244,7 +249,7 @@ function DenyOrAllow({ device }) {
 
 export function Device({ subject, query }) {
   const loaded = useData(devicePath(subject));
-  const { device, because = [], decisions = [], decisions6 = [], dns, dns_names: names = [], options_by_address: options } = loaded.data ?? {};
+  const { device, because = [], decisions = [], decisions6 = [], dns, move, dns_names: names = [], options_by_address: options } = loaded.data ?? {};
   const own = useData(loaded.data && (device ? reservationsPath(device) : entriesPath("reservation", subject)));
   const inHistory = (subject.startsWith("id:") && device?.addresses[0]) || subject; // the history has no client identifiers
   const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
@@ -263,14 +268,14 @@ export function Device({ subject, query }) {
     <${Loading} ...${loaded} />
     <div class="columns">
       ${device && html`
-        <${Leases} device=${device} options=${options} />
+        <${Leases} device=${device} options=${options} move=${move} />
         <${Panel} id="device" title="Device" tools=${!isServed && html`<${State} device=${device} />`}>
           <${Facts} rows=${[
             ["Host name", device.hostname && plain(device.hostname)],
             ["DNS name", plain(names.join(", ") || dns || "")],
             ["MAC address", device.mac && (isByClientId(device) ? `${device.mac} (shared with other devices)` : device.mac)],
             ["Client identifier", device.identifier["client-id"]], ["DUID", device.duid],
-            ["Vendor", device.maker], ["Last seen", why ?? seen],
+            ["Vendor", vendorOf(device)], ["Last seen", why ?? seen],
           ]} />
         <//>`}
       ${hasReservation && html`<${Reservations} device=${device} ...${own.data} />`}

@@ -8,7 +8,7 @@ import { editEntry } from "../forms.js";
 import { Action, Button, Empty, Head, Loading, Panel, Pill, showNotice, SortHeadings } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useEffect, useLayoutEffect, useState } from "../view.js";
-import { deny, deviceName, History, lastSeen, reserve, State } from "./device.js";
+import { deny, deviceName, History, lastSeen, reserve, State, vendorOf } from "./device.js";
 import { allSubnets, subnetLabel } from "./subnets.js";
 
 const PAGE = 100;
@@ -66,7 +66,7 @@ function Row({ device }) {
       <td>
         <a class="name" href=${href("devices", device.id)}>${deviceName(device)}</a>
         ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
-        ${device.maker && html`<p class="quiet small clip narrow">${device.maker}</p>`}
+        ${vendorOf(device) && html`<p class="quiet small clip narrow">${vendorOf(device)}</p>`}
         ${device.node && isInMesh(status.get().data) && html`<p class="quiet small clip place">at ${plain(device.node)}</p>`}
         ${refusal && html`<p class="quiet small">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
       </td>
@@ -75,7 +75,7 @@ function Row({ device }) {
           <p class=${address.includes(":") ? "ipv6" : null}>${address}${reserved.includes(address) && device.state !== "reserved" && html` <${Pill} level="fixed">reserved<//>`}</p>`)}
         ${more > 0 && html`<p class="quiet">and ${count(more)} more</p>`}
       </td>
-      <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${device.maker}</p></td>
+      <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${vendorOf(device)}</p></td>
       <td class="widest clip server" title=${device.node && plain(device.node)}>${plain(device.node)}</td>
       <td class="wide" title=${why}><p>${seen}</p><p class="quiet small clip">${timeLeft(device)}</p></td>
       <td class="state"><${State} device=${device} /></td>
