@@ -107,3 +107,26 @@ def test_a_change_on_an_earlier_version_is_refused(cluster, method, path, body):
     current = cluster.run(2, "reserve-host", mac=PRINTER, label="somebody else's")["version"]
     assert "has changed" in send(seen, 409)["error"]["text"]
     assert send(current, 200)["changes"]
+
+
+@pytest.mark.parametrize(
+    ("command", "arguments"),
+    [
+        ("unreserve-host", {"mac": PRINTER}),
+        ("set-entry", {"form": "reservation", "key": f"reservation {PRINTER}", "remove": True}),
+        ("config-remove", {"keys": ["subnet 10.0.5.0/24"], "prune": True}),
+    ],
+)
+def test_a_label_outlasts_the_devices_reservation(cluster, command, arguments):
+    cluster.run(0, "config-merge", toml='subnet = [{ network = "10.0.5.0/24" }]')
+    cluster.run(0, "reserve-host", mac=PRINTER, address="10.0.5.9")
+    cluster.run(0, command, **arguments)
+    assert (label(cluster), cluster.run(2, "reservations")["hosts"]) == (LABEL, [])
+
+
+def test_a_reservation_that_keeps_an_address_keeps_its_label_to_itself(cluster):
+    cluster.run(0, "config-merge", toml='subnet = [{ network = "2001:db8::/64" }]')
+    for address in ("10.0.5.9", "2001:db8::9"):
+        cluster.run(0, "reserve-host", mac=PRINTER, address=address)
+    answer = cluster.run(0, "unreserve-host", mac=PRINTER, address="2001:db8::9")
+    assert not [change for change in answer["changes"] if change["key"].startswith("label")]

@@ -18,13 +18,19 @@ Answer = dict[str, object]
 class RequestError(ValueError):
     """A rejected API request, with a one-line message. ``kind``: "bad-request", "not-found" or "conflict".
 
-    ``problems``: for an invalid document, the ``line`` and ``message`` of each error.
+    ``problems``: for an invalid document, the ``line`` and ``message`` of each error. ``key``, ``field``: the entry or
+    the form's field for which an edit is refused, if any. The message then begins with it, and ``reason`` is the rest.
     """
 
-    def __init__(self, text: str, kind: str = "bad-request", problems: Sequence[Answer] = ()) -> None:
-        super().__init__(text)
+    def __init__(
+        self, reason: str, kind: str = "bad-request", problems: Sequence[Answer] = (), *, key: str = "", field: str = ""
+    ) -> None:
+        super().__init__(f"{key or field}: {reason}" if key or field else reason)
+        self.reason = reason
         self.problems = problems
         self.kind = kind
+        self.key = key
+        self.field = field
 
 
 def int_argument(arguments: Arguments, name: str, default: int | None, maximum: int, minimum: int = 0) -> int:

@@ -196,9 +196,9 @@ class ClientCommands:
 
         def name_row(error: Exception) -> Exception:
             """Replace the configuration key at the start of an error by the name of its row."""
-            key, _, reason = str(error).removeprefix(IPV6).partition(": ")
-            kind = error.kind if isinstance(error, RequestError) else "bad-request"
-            return RequestError(f"{place_of[key]}: {reason}", kind) if key in place_of else error
+            if isinstance(error, RequestError) and (place := place_of.get(error.key.removeprefix(IPV6))):
+                return RequestError(f"{place}: {error.reason}", error.kind)
+            return error
 
         return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row)
 
@@ -214,7 +214,7 @@ class ClientCommands:
             changes = edits.unreserve(self._entries_of(shared, mac), mac, address, subnet)
             if not changes:
                 raise _not_reserved(mac, subnet)
-            return changes
+            return labels.with_labels_kept(shared, changes)
 
         return self._config.change(make, arguments).map(
             lambda answer: {**answer, "shared": self._hosts.rows(0, shown), "blocked_by": None}

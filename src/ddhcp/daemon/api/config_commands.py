@@ -30,7 +30,7 @@ from ..rows import address_text
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import change_log, document, edits, entries, labels
 from ..shared_config.change_log import Change, Difference, Origin
-from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
+from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, InvalidEntry, NotEditable
 from ..shared_config.overrides import overrides_of
 from ..shared_config.records import CONFLICT, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
 from . import edit_rules
@@ -245,9 +245,11 @@ class ConfigCommands:
     def _change_by(
         self, upload: Upload, make: Callable[[RecordMap], Changes], arguments: Arguments
     ) -> Deferred[replies.ConfigApplied]:
-        changed = self.change(
-            make, arguments, CONFIRM_BULK_S, upload.is_inactive, counts_clients=True, is_document=True
-        )
+        def is_exempt(key: str) -> bool:
+            """An entry that is out of force here already needs no mark, and may be what the operator has corrected."""
+            return upload.is_inactive(key) and key not in self.manager.effective.rejected
+
+        changed = self.change(make, arguments, CONFIRM_BULK_S, is_exempt, counts_clients=True, is_document=True)
         return changed.map_error(upload.with_line).map(upload.with_ignored)
 
     def remove(self, arguments: Arguments) -> Deferred[replies.Change]:
@@ -266,7 +268,7 @@ class ConfigCommands:
 
         def make(shared: RecordMap) -> Changes:
             keys = [key_of(shared, str(each)) for each in subjects]
-            return edits.remove_tables(shared.values, keys, prune=arguments["prune"])
+            return labels.with_labels_kept(shared, edits.remove_tables(shared.values, keys, prune=arguments["prune"]))
 
         def with_remedy(error: Exception) -> Exception:
             is_in_use = isinstance(error, RequestError) and re.match(
@@ -471,6 +473,8 @@ def _with_labels(shared: RecordMap) -> Values:
 def _as_request_error(error: Exception) -> Exception:
     if isinstance(error, RequestError) or not isinstance(error, ValueError):
         return error
+    if isinstance(error, InvalidEntry):
+        return RequestError(error.reason, key=error.key)
     return RequestError(str(error), "conflict" if isinstance(error, NotEditable) else "bad-request")
 
 

@@ -106,9 +106,10 @@ def require_known_to(peers: Sequence[PeerView], current: Values, changes: Change
     for key in changes:
         if _has_unused_ranges(key, changes) and not _has_unused_ranges(key, current):
             raise RequestError(
-                f"{key}: a server before version 0.8 rejects ranges beside reservations-only ({listed(older)}); "
+                f"a server before version 0.8 rejects ranges beside reservations-only ({listed(older)}); "
                 "upgrade that server first, or remove the ranges",
                 "conflict",
+                key=key,
             )
 
 
@@ -124,9 +125,10 @@ def _require_shared_failover(peers: Sequence[PeerView], current: Values, changes
             continue
         if older := [peer.name or peer.node_id.hex() for peer in peers if ignores_shared_failover(peer.software)]:
             raise RequestError(
-                f"{key}: a server before version 0.7 would ignore it ({listed(older)}); upgrade that server first, or "
+                f"a server before version 0.7 would ignore it ({listed(older)}); upgrade that server first, or "
                 "put the value into each server's file",
                 "conflict",
+                key=key,
             )
 
 
@@ -185,9 +187,9 @@ def objections(node: Node, current: Values, changes: Changes) -> Iterator[Reques
         address = fields.get(dhcp.HOST_ADDRESS.name)
         if name and name not in stored_names and not is_host_name(name):
             remedy = f"use up to {MAX_NAME_BYTES} of a to z, digits and hyphens, or make it the label"
-            yield RequestError(f"{key}: {excerpt(name)} is not a host name; {remedy}")
+            yield RequestError(f"{excerpt(name)} is not a host name; {remedy}", key=key)
         if address and _is_withheld(node, Address(int(address))):
-            yield RequestError(f"{key}: {address} belongs to a server or router, or is held back", "conflict")
+            yield RequestError(f"{address} belongs to a server or router, or is held back", "conflict", key=key)
 
 
 def denial_warnings(node: Node, changes: Changes) -> Iterator[str]:

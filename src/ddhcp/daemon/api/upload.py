@@ -50,9 +50,9 @@ class Upload:
         return self._parsed is not None and key in self._parsed.inactive
 
     def with_line(self, error: Exception) -> Exception:
-        """If the edit was refused with an error ``KEY: REASON``, add the document's line of that entry to the error."""
+        """If the edit was refused, add the document's line of the entry at fault to the error."""
         if self._parsed is not None and isinstance(error, RequestError) and error.kind == "bad-request":
-            line = self._parsed.lines.get(str(error).partition(": ")[0].removeprefix(IPV6))
+            line = self._parsed.lines.get(error.key.removeprefix(IPV6))
             error.problems = [{"line": line, "message": str(error)}]
         return error
 

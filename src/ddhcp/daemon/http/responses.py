@@ -81,6 +81,7 @@ class DocumentError(TypedDict):
 class ErrorDetails(TypedDict):
     kind: replies.Identifier
     text: Annotated[str, "Human-readable message"]
+    about: NotRequired[Annotated[str, "The entry or field for which an edit is refused; the text begins with it"]]
     problems: NotRequired[Annotated[list[DocumentError], "The errors of a configuration document"]]
 
 

@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ...console.errors import StartError
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
 from ...settings.labels import LABELS
 from ...settings.line_numbers import Place, line_of
+from ...settings.loader import InvalidSettings
 from ...settings.options import code_of
 from ...settings.options6 import code6_of, option6_key, options6_table
 from ...settings.render import to_toml_table, to_toml_value
@@ -65,7 +65,11 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
     inactive = frozenset(re.findall(f"^{_INACTIVE}(.+?)\r?$", text, re.MULTILINE))
     try:
         combine(settings, from_flags=Settings())  # only for its validation of the settings against each other
-    except StartError:
+    except InvalidSettings as error:
+        # An export marks only entries that are valid alone. So one that is not has been edited, and loses its mark.
+        places = {problem.place[:2] for problem in error.problems}
+        edited = {table_key(dhcp.RESERVATION, x) for x in settings.all_of(dhcp.RESERVATION) if x.place in places}
+        inactive = frozenset(key for key in inactive if key.partition(" #")[0] not in edited)
         if not fits_node({key: value for key, value in values.items() if key not in inactive}):
             raise
     return Document(values, ignored, inactive, _lines_by_key(settings))

@@ -17,10 +17,12 @@ from itertools import filterfalse
 from operator import methodcaller
 from typing import Final
 
+from ...settings import dhcp
 from ...settings.addresses import read_mac
 from ...settings.labels import MAX_LENGTH, read_label
 from ...settings.value_types import BadValue, toml
 from .entries import DENY, RESERVATION
+from .host_index import whole
 from .records import IPV6, LABEL, MAX_ENTRIES, Changes, Record, RecordMap, Values, operators_value
 
 MAX_LABELS: Final = MAX_ENTRIES  # records.MAX_RECORDS leaves room for this many
@@ -41,6 +43,18 @@ def give(shared: RecordMap, given: Mapping[bytes, str]) -> Changes:
     """Return the changes that set the labels of devices; "" removes one."""
     removed = (LABEL + mac.hex(":") for mac, text in given.items() if not text and label_of(shared, mac))
     return {**dict.fromkeys(removed), **to_values(given)}
+
+
+def with_labels_kept(shared: RecordMap, changes: Changes) -> Changes:
+    """Add to a removal of reservations the changes by which their devices keep their labels."""
+    removed = {key.removeprefix(IPV6) for key, value in changes.items() if value is None}
+    kept: dict[bytes, str] = {}
+    for key in filter(methodcaller("startswith", RESERVATION), removed):
+        fields = whole(key, shared.values) or {}
+        stays = any(changes.get(part, shared.values.get(part)) for part in (key, IPV6 + key))
+        if not stays and dhcp.NAME.name in fields:
+            kept |= dict.fromkeys(fields.get(dhcp.HOST_MAC.name, ()), fields[dhcp.NAME.name])
+    return {**changes, **to_values(kept)}
 
 
 def require_room(before: RecordMap, after: RecordMap) -> None:

@@ -21,7 +21,7 @@ from typing import Any, Final
 
 from ...console.errors import StartError
 from ...core import Node, NodeConfig
-from ...settings import Settings, raise_problems, schema
+from ...settings import Settings, dhcp, raise_problems, schema
 from ..runtime.deferred import Deferred, settled
 from ..runtime.one_at_a_time import OneAtATime
 from . import change_log, entries, labels
@@ -29,18 +29,28 @@ from .change_log import Origin
 from .host_index import HostIndex
 from .incremental import OwnHosts, amended
 from .overlay import Build, Effective, overlay, standing_alone
-from .records import CONFLICT, EMPTY, Changes, Record, RecordMap, Values, is_plausible
+from .records import CONFLICT, EMPTY, IPV6, Changes, Record, RecordMap, Values, is_plausible
 from .renumbering import Renumbering
 from .storage import ConfigFile
 
 MAX_QUEUED: Final = 64  # edits and merges; more are refused
 _MAX_LOGGED: Final = 16  # conflicts per change
+_ADDRESSES: Final = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX, dhcp.SUBNET_RANGES, dhcp.PREFIX_POOLS)
 _OPTED_OUT: Final = "this server has opted out (swarm.shared-config or swarm.shared-reservations); use another server"
 NEEDS_KEY: Final = "this change needs a swarm key; create one with: ddhcpctl key generate"
 
 
 class NotEditable(ValueError):
     """This node cannot edit the shared configuration now, for example without the swarm key or with a full disk."""
+
+
+class InvalidEntry(ValueError):
+    """An edit is refused because of the entry ``key``."""
+
+    def __init__(self, key: str, reason: str) -> None:
+        super().__init__(f"{key}: {reason}")
+        self.key = key
+        self.reason = reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,10 +148,7 @@ class ConfigManager:
         """
         current = self.effective
         here = current if shared is current.shared else self._overlay(current.local, shared)
-        invalid = set(here.rejected)
-        if invalid:  # keep those that are valid without this node's file; no real configuration is built for that
-            without_local_settings = overlay(Settings(), shared, lambda settings: current.config)
-            invalid &= without_local_settings.rejected.keys()
+        invalid = _invalid_everywhere(here)
         return {key: value for key, value in shared.values.items() if key not in invalid}
 
     def accepts(self, values: Values) -> bool:
@@ -377,16 +384,20 @@ def _with_logged_edit(before: RecordMap, changes: Changes, origin: Origin, autho
 
 
 def _require_valid(before: Effective, after: Effective, changes: Changes, is_exempt: Callable[[str], bool]) -> None:
-    """Raise ValueError, beginning with the key to blame, if a configuration edit makes any entry invalid.
+    """Raise ValueError if a configuration edit makes any entry invalid.
 
     A subnet may move to another network without its reservations, which can follow only afterwards.
     """
     change = Renumbering(before.config.policy, after.config.policy)
+    # An entry that is out of force here may be edited, if it keeps its addresses and the edit adds no other fault.
+    tolerated = {key for key in changes if key in before.rejected and _keeps_addresses(key, before, after)}
+    if tolerated:
+        tolerated -= _invalid_everywhere(after) - _invalid_everywhere(before)
     for key, reason in after.rejected.items():
-        if is_exempt(key) or _fault(reason) == _fault(before.rejected.get(key, "")):
+        if is_exempt(key) or key in tolerated:
             continue
         if key in changes:
-            raise ValueError(f"{key}: {reason}")
+            raise InvalidEntry(key, reason)
         if key not in before.rejected:
             address = entries.reserved_address(key, after.shared.values[key])
             if change.added and isinstance(address, IPv4Address) and int(address) in change.left:
@@ -394,7 +405,7 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
             # The edit has made another entry invalid. If it took that entry's address, blame the edit's own key.
             for changed_key, value in changes.items():
                 if address and entries.reserved_address(changed_key, value) == address:
-                    raise ValueError(f"{changed_key}: {address} is taken by {key}")
+                    raise InvalidEntry(changed_key, f"{address} is taken by {key}")
             raise ValueError(f"this would break {key}: {reason}")
     already_stranded = before.stranded_hosts()
     for host, reason in after.stranded_hosts().items():
@@ -402,9 +413,18 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
             raise ValueError(f"{after.local.file} has {host}, which this would break: {reason}")
 
 
-def _fault(reason: str) -> str:
-    """Return why an entry is invalid, without the entry's name, which an edit may change."""
-    return reason.split(": ", 1)[-1]
+def _keeps_addresses(key: str, before: Effective, after: Effective) -> bool:
+    """Return whether a subnet, class or reservation is well-formed after an edit, and has the addresses that it had."""
+    old, new = (entries.try_parse(key, each.shared.values.get(key)) for each in (before, after))
+    is_table = key.removeprefix(IPV6).partition(" ")[0] in entries.TABLES
+    return bool(is_table and old and new) and all(old.get(each.name) == new.get(each.name) for each in _ADDRESSES)
+
+
+def _invalid_everywhere(here: Effective) -> set[str]:
+    """Return the rejected entries that are invalid without this node's file too. No real configuration is built."""
+    if not here.rejected:
+        return set()
+    return here.rejected.keys() & overlay(Settings(), here.shared, lambda settings: here.config).rejected.keys()
 
 
 def build_strictly(local: Settings, shared: RecordMap, build: Build) -> Effective:

@@ -16,7 +16,6 @@ from ....settings import Settings, dhcp
 from ....settings.addresses import read_ipv4, read_mac
 from ....settings.addresses6 import FOLLOWED
 from ....settings.labels import LABELS
-from ....settings.value_types import BadValue
 from ...runtime.deferred import Deferred
 from ...shared_config import document, entries, labels
 from ...shared_config.records import IPV6, Changes, RecordMap, Values
@@ -79,14 +78,11 @@ def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.
     if "called" in arguments and form != dhcp.RESERVATION.name:
         raise RequestError('"called" is only for a reservation')
     if form == GLOBAL:
-        try:
-            return config.set_values({**arguments, "values": edits.global_values(texts)})
-        except BadValue as error:
-            raise RequestError(str(error)) from None
+        return config.set_values({**arguments, "values": edits.global_values(texts)})
 
     def make(shared: RecordMap) -> Changes:
         if is_removal:
-            return edits.remove_entry(shared.values, key)
+            return labels.with_labels_kept(shared, edits.remove_entry(shared.values, key))
         edit = texts
         if "called" in arguments:
             before = edits.fields_of(shared.values, key)

@@ -72,7 +72,7 @@ def set_entry(current: Values, form: str, key: str, texts: Texts, position: int 
         raise RequestError(f"{key} is not in the shared configuration; it may have been removed", "not-found")
     fields = _patched(before, _values(form, texts))
     if missing := [name for name in TABLES[form].required if name not in fields]:
-        raise BadValue(f"{missing[0]}: is required")
+        raise RequestError("is required", field=missing[0])
     new_key = _choose_key(current, form, key, _validate_and_derive_key(form, fields))
     removal = {key: None} if key else {}  # takes effect only if the key has changed
     changes = dual_stack.split({**removal, new_key: json.dumps(fields)})
@@ -120,11 +120,12 @@ def _validate_and_derive_key(form: str, fields: Mapping[str, Any]) -> str:
             return setting.kind.read(given)
         except BadValue as error:
             option = f".{error.path[0]}" if name in OPTION_TABLES and error.path else ""
-            raise BadValue(f"{name}{option}: {error}") from None
+            raise RequestError(str(error), field=name + option) from None
 
     known = shared_fields(form, fields)
     if misplaced := (fields.keys() - known.keys()) & FORMS[form].keys():
-        raise BadValue(f"{min(misplaced)}: is not a shared setting, except in {FOLLOWED}; use each server's own file")
+        reason = f"is not a shared setting, except in {FOLLOWED}; use each server's own file"
+        raise RequestError(reason, field=min(misplaced))
     if unknown := fields.keys() - known.keys():
         raise BadValue(f"this version of ddhcp does not know the entry's {excerpt(min(unknown))}; use a newer server")
     return table_key(TABLES[form], Entry(read_fields(known, fields, read), ()))
@@ -146,7 +147,7 @@ def _values(form: str, texts: Texts) -> dict[str, Any]:
     values: dict[str, Any] = {}
     for name, text in texts.items():
         if name not in FORMS[form]:
-            raise BadValue(f"{excerpt(name)} is not a shared setting of a {form} entry")
+            raise RequestError(f"{excerpt(name)} is not a shared setting of a {form} entry")
         if name not in OPTION_TABLES:
             is_list = name == dhcp.HOST_ADDRESS.name  # a host may have an address of each family
             values[name] = _value(name, text, FORMS[form][name], is_list=is_list)
@@ -154,18 +155,18 @@ def _values(form: str, texts: Texts) -> dict[str, Any]:
             is_list = name == dhcp.CLASS_SENDS.name  # a class may match any of several values of an option
             values[name] = {key: _value(f"{name}.{key}", each, None, is_list=is_list) for key, each in text.items()}
         else:
-            raise BadValue(f"{name}: must be an object of option names and texts")
+            raise RequestError("must be an object of option names and texts", field=name)
     return values
 
 
 def _value(name: str, text: object, setting: Setting[object] | None, *, is_list: bool) -> object:
     if not isinstance(text, str):
-        raise BadValue(f"{name}: must be text")
+        raise RequestError("must be text", field=name)
     try:
         value = value_of(text.strip(), setting, is_list=is_list) if text.strip() else None
         json.dumps(value)  # raises TypeError for a TOML date or time, which cannot be stored
     except TypeError:
-        raise BadValue(f"{name}: takes no date or time; put it in quotes") from None
+        raise RequestError("takes no date or time; put it in quotes", field=name) from None
     except BadValue as error:
-        raise BadValue(f"{name}: {error}") from None
+        raise RequestError(str(error), field=name) from None
     return value

@@ -22,8 +22,8 @@ async function request(path, { method = "GET", body, timeoutMs, secret = session
   }
   if (response.ok) return response;
   const failure = await response.json().catch(() => null); // a reverse proxy's error page is not JSON
-  const { text = `HTTP ${response.status}`, problems } = failure?.error ?? {};
-  throw Object.assign(new Error(text), { status: response.status, problems });
+  const { text = `HTTP ${response.status}`, problems, about } = failure?.error ?? {};
+  throw Object.assign(new Error(text), { status: response.status, problems, about });
 }
 
 // Keeps a token if the daemon knows it, and resolves to whether it does.

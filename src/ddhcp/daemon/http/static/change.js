@@ -134,7 +134,7 @@ function Change({ change }) {
       if (failure.problems && change.onProblems) {
         close();
         change.onProblems(failure.problems);
-      } else if (isOpen()) setState({ error: failure.message });
+      } else if (isOpen()) setState({ error: failure });
       else showNotice(`${change.title}: ${failure.message}`, true);
     }
   }
@@ -166,7 +166,7 @@ function Change({ change }) {
         <div class="decision">
           <div ref=${outcome} class="outcome">
             <div id="review" role="status">${review && html`<${Review} answer=${review} />`}</div>
-            <p class="error" role="alert">${error?.split("\n").map(plain).join("\n")}</p>
+            <p class="error" role="alert">${error?.message.split("\n").map(plain).join("\n")}</p>
           </div>
           <div class="actions">
             <button type="button" onClick=${close}>Cancel</button>

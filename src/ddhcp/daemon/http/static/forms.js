@@ -30,7 +30,7 @@ export const entryRequest = (body) => ({ method: "PATCH", path: "config/entries"
 
 function Field({ field, value = "", local, inherited, error }) {
   const id = `field-${field.name}`;
-  const problem = error?.startsWith(`${field.name}: `) && error.slice(field.name.length + 2);
+  const problem = error?.about === field.name && error.message.slice(field.name.length + 2);
   const attributes = {
     id, name: field.name, required: field.required, disabled: local !== undefined,
     "aria-describedby": `${id}-help`, "aria-invalid": problem ? "true" : null,
@@ -63,7 +63,7 @@ function Options({ field, value = {}, known, suggested, inherited, error }) {
   const input = (name, at, label) => html`
     <input name=${`${field.name} value`} aria-label=${label} defaultValue=${value[initial[at]] ?? ""}
       placeholder=${inherited(`${field.name}.${name}`) || about(name)?.accepts || "value"}
-      aria-invalid=${error?.startsWith(`${field.name}.${name}: `) ? "true" : null}
+      aria-invalid=${error?.about === `${field.name}.${name}` ? "true" : null}
       autocomplete="off" autocapitalize="off" spellcheck=${false} />`;
   return html`
     ${suggested.map((name, at) => html`
@@ -97,7 +97,7 @@ function Fields({ schema, form, values, local, needed, inherit, error }) {
     <${Field} key=${field.name} field=${needed.includes(field.name) ? { ...field, required: true } : field} value=${values[field.name]} local=${local[field.name]} error=${error}
       inherited=${field.default === "inherited" && inherited(field.name)} />`);
   const inGroup = (group) => fields.filter((field) => field.group === group);
-  const isOpen = (field) => field.name in values || error?.startsWith(field.name);
+  const isOpen = (field) => field.name in values || error?.about?.startsWith(field.name);
   return html`
     <div class="fields" onInput=${({ target }) => ({ network: setNetwork, address: setAddress })[target.name]?.(target.value)}>
       ${inGroup(null).map(show)}
