@@ -34,6 +34,17 @@ def read_client_id(subject: str) -> bytes | None:
         return None
 
 
+def other_form(subject: str) -> bytes:
+    """Return ``id:text:TEXT`` as dhcpcd sends it, after the type 0 (RFC 2132 9.14); b"" for any other subject."""
+    client_id = read_client_id(subject)
+    return b"\0" + client_id if client_id and subject.strip()[len(PREFIX) :].startswith(_TEXT) else b""
+
+
+def read_forms(subject: str) -> set[bytes]:
+    """Like :func:`read_identifier`, but return each form in which a client may send the identifier."""
+    return set(filter(None, (read_identifier(subject), other_form(subject))))
+
+
 def read_identifier(subject: str) -> bytes | None:
     """Parse a client identifier, a DUID, or a hardware address that is longer than a MAC address."""
     return read_client_id(subject) or read_duid(subject)

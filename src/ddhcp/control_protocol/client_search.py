@@ -12,7 +12,7 @@ from ipaddress import IPv6Network
 from socket import AF_INET, AF_INET6, inet_pton
 from typing import Any
 
-from .client_ids import identifiers_of, mac_within, read_identifier
+from .client_ids import identifiers_of, mac_within, read_forms, read_identifier
 from .ipv6_subjects import read_duid, read_prefix
 from .lease_counts import ENDED_STATES
 from .vendors import vendor_of
@@ -89,7 +89,7 @@ def _word_matcher(word: str) -> Callable[[Row], bool]:
     wanted = folded(word)
     prefix = read_prefix(word)
     duid = read_duid(word)
-    identifier = read_identifier(word)
+    forms = read_forms(word)
     digits = duid.hex() if duid else re.sub(r"[:.-]", "", wanted)
     # A few hex digits could be a word, such as "cafe", or a part of an IPv4 address.
     min_digits = 6 if wanted.isalpha() else 4
@@ -103,7 +103,7 @@ def _word_matcher(word: str) -> Callable[[Row], bool]:
         searched = searched6 if "duid" in row else _SEARCHED
         if wanted in folded("\n".join(filter(None, map(row.get, searched)))):
             return True
-        if identifier and "client_id" in row and identifier in identifiers_of(row):
+        if forms and "client_id" in row and not forms.isdisjoint(identifiers_of(row)):
             return True
         if prefix is not None:
             return "duid" in row and prefix.overlaps(IPv6Network(row["address"], strict=False))

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Protocol, cast
 
 from ..console.durations import duration
-from .client_ids import device_of, identifiers_of, read_client_id, read_identifier
+from .client_ids import device_of, identifiers_of, read_client_id, read_forms
 from .client_search import Row, address_order
 from .devices import latest_first
 from .name_lookup import holders, is_called, only_device, relevant
@@ -104,8 +104,8 @@ def _only_address(explained: replies.LocalExplanation) -> str | None:
 
 def _name_filter(name: str) -> Callable[[Row], bool]:
     """Build a filter for clients with this host name or identifier."""
-    if identifier := read_identifier(name):
-        return lambda row: identifier in identifiers_of(row)
+    if forms := read_forms(name):
+        return lambda row: not forms.isdisjoint(identifiers_of(row))
     return lambda row: (
         is_called(name, row["hostname"]) or ("called" in row and is_called(name, row["label"], row["called"]))
     )

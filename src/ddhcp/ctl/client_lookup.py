@@ -110,8 +110,8 @@ class ClientLookup:
     def leases_of(self, name: str) -> list[replies.Lease]:
         """Return the IPv4 leases of a MAC address, client identifier or DUID, of any state."""
         leases = self._leases(name)
-        if identifier := client_ids.read_identifier(name):
-            return [lease for lease in leases if identifier in client_ids.identifiers_of(lease)]
+        if forms := client_ids.read_forms(name):
+            return [lease for lease in leases if not forms.isdisjoint(client_ids.identifiers_of(lease))]
         return [lease for lease in leases if lease["mac"] == name]
 
     def active_leases(self, device: DeviceNames) -> list[client_ids.Row]:
@@ -215,6 +215,8 @@ class ClientLookup:
         Plain hexadecimal is read as a DUID. But the operator may have copied the client identifier of an IPv4 lease, or
         a long hardware address such as InfiniBand's. If a lease matches in that way, its client identifier is returned.
         """
+        if client_ids.other_form(self._subject):
+            return self._subject.strip()  # in hexadecimal it would stand for only one of its two forms
         for row in self.leases_of(self.duid) if self.duid else ():
             client_id, duid, _ = client_ids.identifiers_of(row)
             if identifier != duid:  # the lease has matched, but not by its DUID

@@ -86,7 +86,7 @@ class ClientCommands:
         def report(results: tuple[replies.Change, tuple[NodeIdentity, Client] | None]) -> replies.HostChange:
             answer, node_and_client = results
             holder = None if node_and_client is None else node_and_client[1]
-            blocker = _lease_row(holder) if holder is not None and not _is_named(holder, host.mac) else None
+            blocker = _lease_row(holder) if holder is not None and not _is_host(holder, host) else None
             return {**answer, "shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
@@ -105,7 +105,7 @@ class ClientCommands:
         if taken is None:
             return
         identifiers = (*taken.hardware_addresses, *taken.duids, *taken.client_ids)
-        if host.mac not in identifiers and host.old_mac not in identifiers:
+        if {host.mac, host.old_mac, host.other_form}.isdisjoint(identifiers):
             raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
 
     def _reservation_changes(
@@ -149,7 +149,7 @@ class ClientCommands:
                 labels_apart[host.mac] = "" if is_in_reservation else label
                 host = replace(host, values={**host.values, dhcp.NAME.name: label if is_in_reservation else ""})
             labelled_hosts.append(host)
-        devices = (device for host in hosts for device in (host.mac, host.old_mac))
+        devices = (device for host in hosts for device in (host.mac, host.old_mac, host.other_form))
         changes, entry_keys = edits.reserve(self._entries_of(shared, *devices), labelled_hosts)
         return {**changes, **labels.give(shared, labels_apart)}, entry_keys
 
@@ -224,7 +224,8 @@ class ClientCommands:
         """Add a device to the shared deny list. A device without a MAC address gets a reservation with ``deny``."""
         mac, kind = device_argument(arguments)
         if kind != dhcp.HOST_MAC.name:
-            host = edits.HostEdit(mac, None, "", kind=kind, values={"deny": True})
+            other_form = client_ids.other_form(arguments["mac"])
+            host = edits.HostEdit(mac, None, "", kind=kind, values={"deny": True}, other_form=other_form)
             return self._config.change(lambda shared: self._reserve_with_labels(shared, [host], [None])[0], arguments)
         key = DENY + mac.hex(":")
         name = self._device_name(mac, arguments)
@@ -308,9 +309,10 @@ def _has_client_id(client: Client, digits: str) -> bool:
     return any(client.mac) and without_type_byte.startswith(client.mac.hex())
 
 
-def _is_named(client: Client, device: bytes) -> bool:
-    """Return whether ``device`` is the client's MAC address, DUID or client identifier."""
-    return device in client_ids.identifiers(client.client_id, client.mac) or _has_client_id(client, device.hex())
+def _is_host(client: Client, host: edits.HostEdit) -> bool:
+    """Return whether an edit names a client, by its MAC address, DUID or client identifier."""
+    identifiers = filter(None, client_ids.identifiers(client.client_id, client.mac))
+    return not {host.mac, host.other_form}.isdisjoint(identifiers) or _has_client_id(client, host.mac.hex())
 
 
 def _released_fields(client: Client) -> replies.Released:

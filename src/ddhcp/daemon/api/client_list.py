@@ -206,8 +206,8 @@ class ClientList:
         return reports[start:end], reports[end].client.address if end < len(reports) else None
 
     def _matcher(self, subject: str) -> Callable[[AnyClient], bool]:
-        if not self._ipv6 and (identifier := client_ids.read_identifier(subject)):
-            return lambda client: identifier in self._identifiers(client)
+        if not self._ipv6 and (forms := client_ids.read_forms(subject)):
+            return lambda client: not forms.isdisjoint(self._identifiers(client))
         mac = read_mac(subject)
         wanted = subject.strip().lower()
         names = self._leases.names()

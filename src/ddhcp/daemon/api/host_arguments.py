@@ -33,6 +33,7 @@ def host_argument(arguments: Arguments) -> HostEdit:
     return HostEdit(
         device, address, name, kind=kind, subnet=subnet, options=_options(arguments),
         values=_values(arguments) | _identifiers(arguments, device, kind),
+        other_form=client_ids.other_form(arguments["mac"]),
     )  # fmt: skip
 
 

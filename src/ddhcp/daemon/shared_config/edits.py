@@ -68,6 +68,7 @@ class HostEdit:
     """A reservation to add or update. Empty fields keep their value, unless ``replaces`` is set.
 
     * ``mac`` identifies the device. Despite its name, it is a MAC address, DUID or client identifier, as ``kind`` says.
+    * ``other_form``: another form of that client identifier, which the reservation is to list too; or b"".
     * ``address`` replaces only the reserved address of its own kind: IPv4, IPv6 or prefix.
     * ``old_mac``: move the reservation from this MAC address to ``mac``, as when a device is replaced.
     * ``subnet``: edit only the device's reservation in that subnet.
@@ -84,6 +85,7 @@ class HostEdit:
     subnet: Network | None = None
     values: Mapping[str, object] = field(default_factory=dict)
     options: Mapping[str, object] = field(default_factory=dict)
+    other_form: bytes = b""
 
     @property
     def has_mac(self) -> bool:
@@ -309,7 +311,7 @@ class _ReservationBatch:
     def apply(self, host: HostEdit) -> str:
         """Add or update one reservation, and return its key."""
         device = host.old_mac or host.mac
-        key = self._key_to_update(device, host)
+        key = self._key_to_update(device, host) or self._key_to_update(host.other_form, host)
         if key is None:
             fields = _edited({host.kind: host.mac.hex(":")}, [], host)
             key = self._new_key(host.mac)
@@ -321,6 +323,10 @@ class _ReservationBatch:
             fields = _edited(fields, _addresses_in(self._parsed(key)), host)
             self._remove(key, device)
             key = self._new_key(host.mac)
+        if host.other_form:
+            listed = (try_parse(key, json.dumps(fields)) or {}).get(host.kind, ())
+            if missing := [each for each in (host.mac, host.other_form) if each not in listed]:
+                fields[host.kind] = [each.hex(":") for each in (*listed, *missing)]
         self.changes[key] = self._values[key] = self._taken_keys[key] = json.dumps(fields)
         self._already_set.add((key, type(host.address)))
         return key
