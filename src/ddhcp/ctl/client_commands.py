@@ -302,7 +302,8 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
             "  ".join(filter(None, (row["mac"], row.get("name"), "" if row["shared"] else "(this server's file)")))
             for row in rows
         ]
-        lines += [device for host in reply["hosts"] if host["deny"] for device in reserved_device(host)]
+        for host in (host for host in reply["hosts"] if host["deny"]):
+            lines += host.get("called") or reserved_device(host)
         return _say(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"

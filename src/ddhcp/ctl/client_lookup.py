@@ -79,7 +79,11 @@ class ClientLookup:
         rows: list[Mapping[str, Any]] = [*reply["hosts"], *overruled]
         if self.address6:
             return [row for row in rows if self.address6 in (row.get("address6"), row.get("prefix"))]
-        return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
+        return [
+            row
+            for row in rows
+            if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"), *row.get("called", ()))
+        ]
 
     @property
     def called_reservations(self) -> list[Mapping[str, Any]]:

@@ -76,7 +76,8 @@ def test_the_lists_explain_and_deny_follow_the_phone(lan, kind):
     server.ctl("deny", LABEL)
     assert not is_renewed(lan)
     assert lan.residents.boot(Device(NAME, 904), attempts=1) is None
-    server.ctl("deny", "--remove", LABEL)
+    assert server.ctl("deny") == "pixel-8\n"
+    server.ctl("deny", "--remove", NAME)
     assert is_renewed(lan)
     assert server.json("history", LABEL)["history"][0]["mac"] == MACS[-1]
 
