@@ -555,6 +555,10 @@ def test_a_server_reports_that_a_client_has_its_address(lan):
     state = replace(lan.servers[0].daemon_state(), addresses=(own(IPv4Address(lan.held[client])),))
     lan.servers[0].daemon_state = lambda: state
     assert "is leased to a client too" in warnings(lan, "own-address")[0]
+    lease = lan.nodes[0].lease_at(lan.held[client])
+    its_own = replace(state.addresses[0], machine_macs=frozenset({lease.chaddr[:6]}))
+    state = replace(state, addresses=(its_own,))
+    assert not warnings(lan, "own-address"), "the server once had its address by DHCP"
 
 
 JSON = st.recursive(st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=3), st.lists)

@@ -76,6 +76,7 @@ def test_an_interface_is_not_found_again_under_its_other_name():
 def test_addresses_and_sysctls_are_read_by_the_alternative_name():
     with contextlib.closing(OwnAddresses(lambda: ["enp1s0"])) as addresses:
         assert ("enp1s0", "192.168.1.2") in [(each.interface, str(each.address)) for each in addresses.of_clients()]
+        assert {get_interface(name).mac for name in ("eth0", "far0")} <= addresses.of_clients()[0].machine_macs
     for setting in ("ipv4/conf/eth0/forwarding", "ipv6/conf/eth0/disable_ipv6"):
         Path("/proc/sys/net", setting).write_text("1")
     assert is_forwarding("enp1s0")

@@ -10,6 +10,7 @@ from ...console.phrases import MAX_NAMED
 from ...core import Node
 from ...primitives.identifiers import Address
 from ..links.own_addresses import OwnAddress
+from ..rows import mac_of
 from .occurrences import Finding, finding
 
 
@@ -50,7 +51,7 @@ def _faults(node: Node, network: str, own: list[OwnAddress]) -> Iterator[str]:
         yield f"{which} is leased from a DHCP server, and expires when none answers. Give it a static address."
     for each in ipv4:
         lease = None if each.is_dynamic else node.lease_at(Address(int(each.address)))
-        if lease is not None and lease.state == "leased":
+        if lease is not None and lease.state == "leased" and mac_of(lease) not in each.machine_macs:
             yield (
                 f"{_named(each)} is leased to a client too. Give the server an address outside the ranges, or "
                 "reconnect that client."

@@ -27,13 +27,17 @@ _IFA_F_PERMANENT: Final = 0x80
 
 @dataclass(frozen=True, slots=True)
 class OwnAddress:
-    """An address of a client interface. ``is_dynamic``: it has a lifetime, as one from a DHCP client does."""
+    """An address of a client interface. ``is_dynamic``: it has a lifetime, as one from a DHCP client does.
+
+    ``machine_macs``: those of all interfaces, since the address may have moved, as from a port to its bridge.
+    """
 
     interface: str
     address: IPv4Address | IPv6Address
     is_dynamic: bool = False
     is_deprecated: bool = False
     is_gone: bool = False
+    machine_macs: frozenset[bytes] = frozenset()
 
 
 class OwnAddresses:
@@ -49,6 +53,7 @@ class OwnAddresses:
         self.on_change: Callable[[MachineAddresses], None] = lambda addresses: None
         self._of_machine: set[IPv4Address | IPv6Address] = set()
         self._reported: list[tuple[int, IPv4Address | IPv6Address]] = []
+        self._macs: frozenset[bytes] = frozenset()
         self._present: list[OwnAddress] = []
         self._former: OrderedDict[IPv4Address | IPv6Address, str] = OrderedDict()  # with the interface
         self.refresh()
@@ -68,23 +73,25 @@ class OwnAddresses:
             for each in self._present:
                 if each.address not in self._of_machine:
                     remember(self._former, each.address, each.interface, MAX_FORMER)
+            self._report([(index, address) for index, address, _ in current])
             self._present = [
                 OwnAddress(
                     names[index],
                     address,
                     is_dynamic=not flags & _IFA_F_PERMANENT,
                     is_deprecated=bool(flags & _IFA_F_DEPRECATED),
+                    machine_macs=self._macs,
                 )
                 for index, address, flags in current
                 if index in names
             ]
-            self._report([(index, address) for index, address, _ in current])
 
     def _report(self, addresses: list[tuple[int, IPv4Address | IPv6Address]]) -> None:
         """Report changed addresses, each given with the index of its interface."""
         if addresses == self._reported:
             return
         macs = hardware_addresses()
+        self._macs = frozenset(macs.values())
         self._reported = addresses
         ipv4 = [(Address(int(each)), macs.get(index, bytes(6))) for index, each in addresses if each.version == 4]
         ipv6 = [int(each) for _, each in addresses if each.version == 6 and not each.is_link_local]
