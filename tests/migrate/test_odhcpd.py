@@ -159,3 +159,12 @@ def test_a_second_duid_shares_the_address_of_a_host(tmp_path: Path, ipv4: str) -
     second = f"config host\noption duid 0003000102005e0000bb\noption hostid 23\n{ipv4}"
     result = Imported6(tmp_path, {"dhcp": DHCP + second, "network": NETWORK}, LAN, "eth0 fd00:1:0:10::1/60")
     assert result.gets(duid="0003000102005e0000bb")["held"] == ["fd00:1:0:10::23"]
+
+
+def test_a_host_of_unknown_link_shares_the_suffix_and_one_without_identifier_is_left_to_dhcpv4(tmp_path: Path) -> None:
+    dhcp = "config dhcp lan\noption dhcpv6 server\nconfig dhcp guest\noption dhcpv6 server\n"
+    dhcp += f"config host\noption duid {DUID}\noption ip 10.2.0.20\nconfig host\noption name tv\noption ip 10.1.0.9\n"
+    dhcp += "config host\noption duid 0003000102005e0000bb\noption hostid 20\n"
+    result = Imported6(tmp_path, {"dhcp": dhcp, "network": NETWORK + GUEST + PROVIDER}, LAN)
+    assert [len(each["duid"]) for each in result.document["reservation"] if each["address"] == "::20"] == [2]
+    assert not result.noted("not reserved")
