@@ -57,7 +57,7 @@ def test_a_killed_partner_yields_one_message_and_its_return_another(site):
     wait_until(lambda: mail.received[1:] and web.received[1:], TIMEOUT_S, "the second message")
     wait_until(lambda: code("/redundantz") == 200, TIMEOUT_S, "redundancy", 0.5)
 
-    titles = ["[ddhcp] attic: Server unreachable (cellar)", "[ddhcp] attic: Resolved: Server unreachable (cellar)"]
+    titles = ["[ddhcp] attic: Server missing (cellar)", "[ddhcp] attic: Resolved: Server missing (cellar)"]
     assert [each["subject"] for each in mail.received] == [each["title"] for each in web.received] == titles
     first.run("until grep -q 'ended peer-missing' /run/calls; do sleep 0.1; done")
     calls = first.run("grep peer-missing /run/calls").stdout.splitlines()

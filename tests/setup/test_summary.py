@@ -8,7 +8,8 @@ from unittest import mock
 
 from ddhcp.daemon.health.entries import entries
 from ddhcp.daemon.health.occurrences import finding
-from ddhcp.setup import summary
+from ddhcp.setup import commands, summary
+from ddhcp.setup.arguments import build_parser
 
 
 def test_halfway_through_a_renumbering_the_subnet_of_the_further_address_is_shown():
@@ -28,3 +29,18 @@ def test_a_cause_stands_for_its_consequences_and_the_verdict_comes_last():
     assert "Check      3 findings;" in printed
     assert "Copies" not in printed
     assert printed.endswith("Reported by attic: Directory open to others.\n\nNew devices must wait.")
+
+
+def test_a_restore_says_once_to_retire_the_partner_and_does_not_repeat_the_waits(monkeypatch, capsys):
+    own = [finding("peer-missing", "Retire it."), finding("unconfirmed", "Withheld."), finding("no-router", "No way.")]
+    check = {"subnets": [], "findings": [each.as_json() for each in own]}
+    result = defaultdict(list, serving=True, check=check, missing=["cellar"], attention=entries(own))
+    result |= {"import": None, "interface": "eth0", "server_interface": "eth0"}
+    for name in ("find_backup", "restore_backup", "RepeatedRun", "FirstRun", "Completion"):
+        monkeypatch.setattr(commands, name, mock.Mock())
+    monkeypatch.setattr(commands._Setup, "_is_set_up", lambda self: True)
+    commands.Completion().check_and_summarise.return_value = result
+    commands._init_or_join(build_parser().parse_args(["init", "--from", "backup", "--yes"]))
+    printed = capsys.readouterr().out
+    assert (printed.lower().count("retire"), printed.count("Withheld."), printed.count("No way.")) == (1, 0, 1)
+    assert "Check      1 further finding;" in printed

@@ -30,6 +30,7 @@ from ..ctl import join_token
 from ..ctl.connection import CtlError
 from ..ctl.daemon_client import Object
 from ..daemon.alerts.destinations import Destination
+from ..daemon.health.findings import WAITS
 from ..settings import load, schema
 from ..settings.joining import has_unfinished_join
 from . import notify, summary
@@ -90,7 +91,7 @@ def _init_or_join(options: argparse.Namespace) -> int:
     if options.json:
         print(json.dumps(result | {"warnings": dialogue.warnings}, indent=2))
     else:
-        print(summary.text(result, with_join_command=state.offers_join))
+        print(summary.text(result, with_join_command=state.offers_join, explained=state.explained))
     return 0 if result["serving"] else 1
 
 
@@ -153,6 +154,7 @@ class _Setup:
     def _restore_backup(self, backup: Path) -> replies.Status:
         destinations = notify.wanted_destinations(self._options.notify)
         restore_backup(backup, self._options, self._instance, self._dialogue)
+        self._state.explained = (*WAITS, "peer-missing")
         if self._is_set_up():
             self._repeated_run.init(is_just_restored=True)  # applies further flags, such as --tls
         else:  # an earlier run has left ``unfinished`` behind

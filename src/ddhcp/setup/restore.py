@@ -194,11 +194,6 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         "the backup lacks later leases, so new devices must wait. Run `ddhcpctl end-wait` only if "
         "no device has got a lease since the backup."
     )
-    if partners := [safe(peer.name) for peer in stored.peers if peer.partner_address and peer.retired_at is None]:
-        dialogue.warn(
-            f"this server expects {listed(partners)}. For each that is lost too, run `ddhcpctl retire NAME` here, and "
-            "then join a new server."
-        )
 
 
 def _install_and_start(instance: Instance, unpacked: Path, local_settings: bytes, dialogue: Dialogue) -> None:

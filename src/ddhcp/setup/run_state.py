@@ -22,3 +22,4 @@ class RunState:
         self.links: list[Link] = []  # the client interfaces that this run sets up, with this machine's addresses
         self.has_unit = False  # whether systemd runs the server; known once ``provide_unit`` has been called
         self.offers_join = not self.is_join  # whether the summary shows the command for further servers
+        self.explained: tuple[str, ...] = ()  # the findings that this run puts into words of its own

@@ -8,7 +8,7 @@ it. The first functions look for particular findings in the daemon's status, whi
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, ip_address
 from pathlib import Path
 from shlex import quote
@@ -154,11 +154,12 @@ def _paragraph(words: str) -> list[str]:
     return ["", fill(safe(words), _COLUMNS)]
 
 
-def _check_lines(check: replies.Check, attention: list[replies.Attention]) -> list[str]:
+def _check_lines(check: replies.Check, attention: list[replies.Attention], explained: Collection[str]) -> list[str]:
     """Format the result of ``ddhcpctl check``: the subnets with working failover, and the findings."""
     proven = [each["network"] for each in check["subnets"] if each["redundancy"]["state"] == REDUNDANT]
-    findings = _finding_texts(check, attention)
-    verdict = counted(len(findings), "finding") if findings else "no findings"
+    findings = _finding_texts(check, attention, explained)
+    noun = "further finding" if explained else "finding"
+    verdict = counted(len(findings), noun) if findings else f"no {noun}s"
     lines = [f"Redundant  {listed(proven)}"] if proven else []
     lines.append(f"Check      {verdict}; to repeat it: ddhcpctl check")
     for each in findings:
@@ -166,12 +167,12 @@ def _check_lines(check: replies.Check, attention: list[replies.Attention]) -> li
     return lines
 
 
-def _finding_texts(check: replies.Check, attention: list[replies.Attention]) -> list[str]:
+def _finding_texts(check: replies.Check, attention: list[replies.Attention], explained: Collection[str]) -> list[str]:
     """Return the findings to print.
 
     As in the status, a cause stands for its consequences. Other servers' findings are only named.
     """
-    texts = [f"{entry['level']}: {' '.join(entry['text'].splitlines())}" for entry in attention]
+    texts = [f"{x['level']}: {' '.join(x['text'].splitlines())}" for x in attention if x["name"] not in explained]
     said = {each["title"] for entry in attention for each in (entry, *entry["consequences"])}
     said_in_full = "\n".join(entry["text"] for entry in attention)
     elsewhere: dict[str, list[str]] = {}
@@ -206,8 +207,8 @@ def for_log(result: Object) -> str:
     return text(result | {"dashboard": dashboard}, with_join_command=False)
 
 
-def text(result: Object, *, with_join_command: bool) -> str:
-    """Format the result for people. Addresses and commands stay on one line each, for copying."""
+def text(result: Object, *, with_join_command: bool, explained: Collection[str] = ()) -> str:
+    """Format the result for people, without the ``explained`` findings. Commands stay on one line, for copying."""
     ranges = f" ({', '.join(result['ranges'])})" if result["ranges"] else ""
     peers = f", together with {safe(listed(result['peers']))}" if result["peers"] else ""
     paragraphs = [f"Set up for {result['network']}{ranges} on {result['interface']}{peers}."]
@@ -235,7 +236,7 @@ def text(result: Object, *, with_join_command: bool) -> str:
     else:
         lines.append(f"Service    none; to start at boot, run: ddhcp -d -F {result['config']}")
     if result["check"]:
-        lines += _check_lines(result["check"], result["attention"])
+        lines += _check_lines(result["check"], result["attention"], explained)
     lines += _missing_lines(result["missing"])
     if with_join_command:
         lines += ["", "Run this on each further server. It contains the key, so keep it secret:", ""]

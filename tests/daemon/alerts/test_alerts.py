@@ -76,11 +76,11 @@ def site(tmp_path, monkeypatch):
 def test_a_lost_partner_yields_one_message_and_its_return_another(site, how, away_s):
     assert site.wait(60) == []
     site.end(1, how)
-    assert site.wait(60) == ["Server unreachable"]
+    assert site.wait(60) == ["Server missing"]
     assert site.wait(away_s) == []
     assert ("partner-down" in site.lan.phases(0)) == (away_s > 60)
     site.start(1)
-    assert site.wait(60) == ["Resolved: Server unreachable"]
+    assert site.wait(60) == ["Resolved: Server missing"]
     assert site.wait(900) == []
     assert not any("more)" in each.title for each in site.inbox[PHONE])
 
@@ -97,7 +97,7 @@ def test_a_short_restart_sends_nothing(site, how):
 @pytest.mark.parametrize("ends_wait", [False, True])
 def test_a_retired_partner_is_not_reported_as_back(site, ends_wait):
     site.end(1)
-    assert site.wait(200) == ["Server unreachable"]
+    assert site.wait(200) == ["Server missing"]
     survivor = site.hosts[0]
     survivor.ask("retire", node=survivor.ask("peers")["peers"][0]["address"])
     if ends_wait:
@@ -110,14 +110,14 @@ def test_a_retired_partner_is_not_reported_as_back(site, ends_wait):
 def test_a_restart_neither_repeats_nor_loses_a_message(site):
     site.broken = {MAIL}
     site.end(1)
-    assert site.wait(60) == ["Server unreachable"]
+    assert site.wait(60) == ["Server missing"]
     site.end(0)
     site.broken = set()
     site.start(0)
     assert site.wait(300) == []
     assert len(site.inbox[MAIL]) == 1
     site.start(1)
-    assert site.wait(60) == ["Resolved: Server unreachable"]
+    assert site.wait(60) == ["Resolved: Server missing"]
 
 
 @pytest.mark.first_case_quick
@@ -148,7 +148,7 @@ def test_flapping_is_bounded_and_delays_no_other_finding(site):
     assert len(site.inbox[PHONE]) == MAX_PER_HOUR
     assert "keeps changing" in site.inbox[PHONE][-1].body
     site.end(1)
-    assert site.wait(60) == ["Server unreachable"]
+    assert site.wait(60) == ["Server missing"]
     assert site.wait(2700) == ["Resolved: Leases cannot be stored"]
 
 

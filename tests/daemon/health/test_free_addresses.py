@@ -12,8 +12,10 @@ import pytest
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.inspection import supply
+from ddhcp.core.views import WaitView
 from ddhcp.ctl import top, views, views_status
 from ddhcp.daemon.core_config import node_config
+from ddhcp.daemon.health.waits import describe_waits
 from ddhcp.settings import parse
 from ddhcp.store.backup import rollback_rows
 from support.api_host import Host, problems
@@ -190,6 +192,30 @@ def test_a_restored_partner_is_told_that_contact_ends_its_wait():
     assert "Contact with the partners ends the wait." in problems(lan)["unconfirmed"]["text"]
 
 
+@pytest.mark.parametrize(("lost", "is_named"), [(("", "old"), False), (("old",), True), (("attic", "old"), True)])
+def test_a_restored_server_names_no_retired_one_in_its_advice(lost, is_named):
+    text = describe_waits([WaitView("renewals", ("10.0.0.0/24",), 60.0, lost=lost)])
+    assert "`ddhcpctl end-wait` frees them now." in text
+    assert ("old" in text.split(" now.")[1]) == is_named
+
+
+def test_a_partners_power_cut_is_named_first_and_blames_no_firewall():
+    lan = site(2)
+    lan.kill(1)
+    lan.run_for(200)
+    host = Host(lan, 0)
+    host.uptime_s = 1000.0
+    found = host.status()["problems"]
+    assert (found[0]["name"], found[-1]["name"]) == ("peer-missing", "no-peers")
+    assert not any("firewall" in each["text"] for each in found)
+
+
+def test_a_server_that_has_never_met_another_suspects_the_firewalls():
+    host = Host(site(1), 0)
+    host.uptime_s = 1000.0
+    assert any("firewalls" in each["text"] for each in host.status()["problems"])
+
+
 @pytest.mark.parametrize(("event", "word"), [(kill, "missing"), (stop, "stopped")])
 def test_the_terminal_calls_an_absent_partner_as_the_page_does(event, word):
     lan = site(2)
@@ -204,7 +230,7 @@ def test_the_terminal_calls_an_absent_partner_as_the_page_does(event, word):
     whole = rendered(views_status.status(status))
     assert re.search(f"{word}, unreachable for .* (interrupted|stopped): ", whole), "scripts look for these words"
     assert word in rendered(views.peers(host.ask("peers")["peers"]))
-    assert status["attention"][0]["title"] == "Server unreachable", "filters of alerts expect this title"
+    assert status["attention"][0]["title"] == "Server unreachable", "programs expect this title"
 
 
 def test_nothing_is_withheld_from_a_server_that_is_only_starting():

@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 from ...console.durations import duration
 from ...console.phrases import MAX_NAMED, listed
 from ..health.device_names import device_text
-from ..health.findings import FAILING, FINDINGS
+from ..health.entries import heading_of
+from ..health.findings import FAILING
 from .episodes import NEW_DEVICE, Alert
 from .known_devices import NewDevice
 from .outbox import MAX_DEVICES
@@ -87,7 +88,7 @@ def _kind(alert: Alert) -> str:
 
 
 def _heading(group: Sequence[Alert]) -> str:
-    heading = FINDINGS[group[0].name].title
+    heading = heading_of(group[0].name)
     if subjects := [each.subject for each in group if each.subject]:
         heading += f" ({_one_line(listed(subjects))})"
     return f"Resolved: {heading}" if group[0].has_ended else heading

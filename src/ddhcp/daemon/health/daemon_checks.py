@@ -20,7 +20,6 @@ from ..logs.recent import RecentEvents
 from ..rows import UNKNOWN, address_text
 from .findings import SHORTAGES, Impact
 from .occurrences import Finding, finding
-from .redundancy import is_off
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
@@ -272,9 +271,9 @@ def _peers(
             "same link, key and block size (-b). Servers in other networks need swarm.peers and UDP port 1236 "
             "(swarm.routed-port)."
         )
-        explained = "No other server runs, so there is no failover. Start the server that is off, or add one."
-        is_peer_off = any(map(is_off, view.peers)) if view.peers else bool(node.inspect.retired())
-        yield finding("no-peers", explained if is_peer_off else unexplained, causes=("nodes-missing",))
+        explained = "This server reaches no other, so there is no failover. Bring a server back, or add one."
+        has_met_others = view.peers or node.inspect.retired()  # so the set-up has worked
+        yield finding("no-peers", explained if has_met_others else unexplained, causes=("nodes-missing",))
     yield from _equal_node_ids(own, node.inspect.address, heard)
 
 

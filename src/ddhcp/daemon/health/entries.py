@@ -37,8 +37,9 @@ def _first_cause(effect: Finding, found: Sequence[Finding]) -> Finding:
     return effect
 
 
-def _heading(found: Finding) -> str:
-    return FINDINGS[found.name].heading or FINDINGS[found.name].title
+def heading_of(name: str) -> str:
+    """Return what the page, the terminal and alerts call a finding."""
+    return FINDINGS[name].heading or FINDINGS[name].title
 
 
 def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:
@@ -49,7 +50,7 @@ def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:
     for each in consequences:
         text = each.as_json()["text"]
         if all(remedy in remedies for remedy in each.remedies):
-            details.append({"title": FINDINGS[each.name].title, "heading": _heading(each), "text": text})
+            details.append({"title": FINDINGS[each.name].title, "heading": heading_of(each.name), "text": text})
         else:  # a command is offered only with its finding's text, which says when the command is safe
             texts.append(text)
             remedies |= dict.fromkeys(each.remedies)
@@ -58,7 +59,7 @@ def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:
     return {
         "name": cause.name,
         "title": definition.title,
-        "heading": _heading(cause),
+        "heading": heading_of(cause.name),
         "level": worst_level([cause, *consequences]),
         "text": "\n".join(texts),
         "remedies": [each.as_json() for each in remedies],

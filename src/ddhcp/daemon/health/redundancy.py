@@ -112,11 +112,6 @@ def takeover_needs(view: RedundancyView) -> list[str]:
     return [label(peer) for peer in view.peers if peer.is_partner and peer.state == "unreachable"]
 
 
-def is_off(peer: ReplicaPeerView) -> bool:
-    """Return whether a peer was stopped or declared down."""
-    return peer.phase in (STOPPED.name, DOWN.name)
-
-
 def is_lone_mesh_node(view: RedundancyView) -> bool:
     """Return whether this server has no partner, and reaches none of the nodes with which it shares leases."""
     return bool(view.peers) and not any(peer.is_partner or peer.state == "up" for peer in view.peers)

@@ -168,7 +168,7 @@ class Health:
         is_cut_off = daemon.is_unplugged if has_partners else not daemon.server_link_up
         if inspect.is_muted or is_cut_off:
             found = known_while_muted(found)
-        found.sort(key=lambda each: each.level != FAILING)
+        found.sort(key=lambda each: (each.level != FAILING, each.name == "no-peers"))  # that one follows its causes
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
         level = worst_level(found)

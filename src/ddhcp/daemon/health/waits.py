@@ -90,10 +90,11 @@ def _when_safe_to_end(wait: WaitView) -> str:
     condition = LISTS_ALL if is_own_store_lost or are_several_lost else reason.needless_if
     where = " on every running server" if wait.others else ""
     text = f"If {condition}, `{END_WAIT}`{where} frees them now."
+    if is_own_store_lost or not lost_stores:  # the condition is about this server alone
+        return text
     if not are_several_lost:
-        return f"{text} That server is {lost_stores[0]}." if lost_stores and not is_own_store_lost else text
-    names = list(dict.fromkeys(name or "this server" for name in lost_stores))
-    return f"{text} Leases may be missing from these stores: {listed(names)}."
+        return f"{text} That server is {lost_stores[0]}."
+    return f"{text} Leases may be missing from these stores: {listed(list(dict.fromkeys(lost_stores)))}."
 
 
 def running_waits(inspect: Inspection, address: Address, now: float) -> list[str]:
