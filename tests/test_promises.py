@@ -163,7 +163,11 @@ def test_a_database_of_the_second_release_loads_completely(dump: str, tmp_path: 
         ]
         periods = read_periods(path, HistoryQuery(0x0A000F81))
         assert [(each.mac.hex(), each.began_at, each.ended_at) for each in periods] == [
-            ("020000000001", 1798160000, None),
+            (
+                "020000000001",
+                1798160000,
+                pytest.approx(1798168767, abs=1),
+            ),  # an open period gets its lease's latest end
             ("020000000009", 1798100000, 1798100300),
         ]
         assert found.skipped == 0

@@ -11,7 +11,7 @@ from ddhcp.core.records import StoredHost
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.names import messages as names
 from ddhcp.daemon.shared_config.records import BUCKETS
-from ddhcp.store.history import HistoryRow
+from ddhcp.store.periods import HistoryRow
 
 
 def _client(s: Source, address: int, mac: bytes) -> m.Client:

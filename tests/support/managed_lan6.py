@@ -16,9 +16,6 @@ from ddhcp.ctl import main as ctl
 from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.control_socket import classic_output
 from ddhcp.daemon.health.daemon_checks import DaemonState
-from ddhcp.daemon.history import backfill as history_backfill
-from ddhcp.daemon.history import query as history
-from ddhcp.daemon.history import recorder as history_recorder
 from ddhcp.daemon.history.query import History
 from ddhcp.daemon.history.recorder import HistoryRecorder
 from ddhcp.daemon.http.access import Access
@@ -33,6 +30,7 @@ from ddhcp.store.database import SqliteStore
 from ddhcp.swarm import Key, KeyRing
 from support import ctl_daemon
 from support.dhcp6 import Lan6
+from support.history_lan import replace_clocks
 from support.shared_config import config_manager
 
 NAMES = ("attic", "cellar")
@@ -150,8 +148,7 @@ class ManagedLan6(Lan6):
         self.servers, self._directory, self._resources = [], directory, resources
         super().__init__(len(names), keys=KeyRing(_KEY, (_KEY,)), **settings)
         patch.delenv("COLUMNS", raising=False)
-        for module in (history, history_backfill, history_recorder):
-            patch.setattr(module, "time", self)
+        replace_clocks(patch, self.time, self.time)
         self.servers = [Server(self, number, directory, resources) for number in range(len(names))]
         for number, name in enumerate(names):
             self.feed(number, e.Reconfigure(replace(self.nodes[number].config, name=name)))

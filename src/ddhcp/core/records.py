@@ -251,9 +251,10 @@ class StoredHost:
 class StoredPast:
     """A lease history entry: ``address`` was acknowledged to ``mac`` at wall-clock time ``at``.
 
-    ``until``: when the lease ends unless renewed; None if another entry will record the end, with ``until == at``.
+    ``until``: when the lease ends at the latest, unless a later entry renews it; None if that is unknown. The entry is
+    an end instead if ``until == at``. If ``until`` is less, the lease has ended at some time up to ``at``.
     ``circuit_id``, ``remote_id``: the relay's port. ``node``: the name of the serving node, b"" for this one.
-    ``began_at`` is set in the copy of a whole period from a peer.
+    ``began_at`` is set in the copy of a row from a peer. ``is_since_boot``: the times are on the core's clock instead.
     """
 
     address: Address
@@ -265,3 +266,4 @@ class StoredPast:
     remote_id: bytes = b""
     node: bytes = b""
     began_at: float | None = None
+    is_since_boot: bool = False

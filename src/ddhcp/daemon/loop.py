@@ -126,7 +126,7 @@ class Loop:
         self._restore(stored, now)
         migrate_hosts(stored.hosts, self._parts.shared_config, self._effect_runner.store)
         retention_s = self._parts.shared_config.effective.settings[schema.HISTORY]
-        self._parts.recorder.start(retention_s, now, has_history=stored.has_history, stored=stored.leases)
+        self._parts.recorder.start(retention_s, now, has_history=stored.has_history)
         self._links.rescan(now)
         self._parts.follow_addresses()
         self._parts.cluster.await_configuration()

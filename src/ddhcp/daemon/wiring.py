@@ -183,7 +183,9 @@ class Parts:
         self.cluster = self.api.cluster
         self._groups = GroupCheck(node, feed, self.peers, random.Random(), boot_time())
         self.recorder = HistoryRecorder(node, self.effect_runner.store, self.api.host_names, boot_time)
-        self._history = History(node, self.recorder, store.path, tasks.run, self.cluster, boot_time)
+        self._history = History(
+            node, self.recorder, store.path, tasks.run, self.cluster, boot_time, self.stored.history_until
+        )
         self.effect_runner.listeners.append(self.recorder.on_hook)
         self.registered = RegisteredAddresses(node, store.path, self.recorder.record, tasks.run)
         self.effect_runner.on_rows = self.recorder.on_rows

@@ -46,7 +46,6 @@ from ..core.records import (
 )
 from ..primitives.identifiers import NO_ADDRESS
 from .contents import UNMERGED, has_peer_terms, shifted
-from .history import write_history
 from .lease_rows import ROWS_PER_STATEMENT, insert_leases
 from .pool_change import BlockKeys
 from .schema import PEER_TERMS
@@ -108,7 +107,7 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         past = effect.past  # an entry of the lease history; None only prunes the history
         entry = past and (
             past.address, past.mac, past.at, past.until, past.hostname, past.circuit_id, past.remote_id, past.node,
-            past.began_at,
+            past.began_at, past.is_since_boot,
         )  # fmt: skip
         return "past", entry, effect.kept_since
     table, key = key_of(effect)
@@ -155,17 +154,17 @@ def _lease_of(values: tuple[Any, ...]) -> StoredLease:
 
 
 class Changes:
-    """The net effect of a batch of store changes: the latest change of each row."""
+    """The net effect of a batch of store changes: the latest change of each row, and all changes of the ``history``."""
 
     def __init__(self, effects: Iterable[StoreEffect]) -> None:
         self._leases: dict[int, StoredLease] = {}
         self._others: dict[Key, StoreEffect] = {}
-        self._history: list[SavePast] = []
+        self.history: list[SavePast] = []
         for effect in effects:
             if isinstance(effect, SaveLease):
                 self._leases[effect.lease.address] = effect.lease
             elif isinstance(effect, SavePast):
-                self._history.append(effect)
+                self.history.append(effect)
             else:
                 if isinstance(effect, ForgetLease):
                     self._leases.pop(effect.address, None)
@@ -174,12 +173,12 @@ class Changes:
     @property
     def is_empty(self) -> bool:
         """Whether the batch changes no row."""
-        return not (self._leases or self._others or self._history)
+        return not (self._leases or self._others or self.history)
 
     @property
     def fits_one_statement(self) -> bool:
         """Whether the batch only saves leases, and few enough for one SQL statement."""
-        return not self._others and not self._history and 0 < len(self._leases) <= ROWS_PER_STATEMENT
+        return not self._others and not self.history and 0 < len(self._leases) <= ROWS_PER_STATEMENT
 
     @property
     def names_partner(self) -> bool:
@@ -191,13 +190,12 @@ class Changes:
         return list(self._leases.values())
 
     def write(self, db: sqlite3.Connection, keys: BlockKeys, to_wall: float) -> None:
-        """Apply the lease store changes within the caller's transaction, adding ``to_wall`` to timestamps."""
+        """Apply all but the history within the caller's transaction, adding ``to_wall`` to timestamps."""
         for effect in self._others.values():  # first, because a deleted lease may have been saved again
             _write_row(db, effect, keys, to_wall)
         saved = self.saved_leases()
         for start in range(0, len(saved), ROWS_PER_STATEMENT):
             insert_leases(db, saved[start : start + ROWS_PER_STATEMENT], to_wall)
-        write_history(db, self._history)
 
 
 def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_wall: float) -> None:

@@ -104,7 +104,8 @@ class StoreContents:
     """The leases, address blocks and peers that were read from the lease database at startup.
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
-    ``has_history``: the lease history is not empty. ``was_deleted``: only the files beside the store were left.
+    ``was_deleted``: only the files beside the store were left. ``has_history``: the lease history is not empty.
+    ``history_until``: the Unix time of its last entry.
     """
 
     blocks: list[StoredBlock] = field(default_factory=list)
@@ -115,6 +116,7 @@ class StoreContents:
     replica_sets: list[StoredReplicaSet] = field(default_factory=list)
     node: StoredNode | None = None
     has_history: bool = False
+    history_until: float = 0.0
     skipped: int = 0
     set_aside: Path | None = None
     was_deleted: bool = False
@@ -169,7 +171,6 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
             ledger,
             ledger_at + to_boot if ledger else 0.0,
         )
-    contents.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
     rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)
     lists = (contents.blocks, contents.leases, contents.claims, contents.peers, contents.hosts, contents.replica_sets)
     valid = sum(len(valid_rows) for valid_rows in lists) + (contents.node is not None) + (read_clock(db) is not None)

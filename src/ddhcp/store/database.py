@@ -27,6 +27,7 @@ from ..system.durable_files import make_directory
 from . import disk_space, free_pages, stored_files
 from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
+from .history_writer import END_OPEN_PERIODS, HistoryWriter
 from .lease_rows import insert_leases
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
 from .schema import APPLICATION_ID, MIGRATIONS, WIDE_SLOTS_SINCE
@@ -142,6 +143,7 @@ class SqliteStore:
         self._is_preallocated = False
         self._has_partner_file = False  # see ``stored_files.PARTNER``
         self._contents = StoreContents()
+        self._history = HistoryWriter(path)
         self._wall_minus_boot = wall_minus_boot  # timestamps in the file are boot time plus this offset
         self._is_clock_saved = is_clock_saved  # the file records that offset for this boot
 
@@ -296,10 +298,20 @@ class SqliteStore:
             else:
                 migrate_to_pool(db, pool)
             self._contents = read_contents(db, BlockKeys(self._pool), -self._wall_minus_boot)
+            self._read_history(db)
         node = self._contents.node
         if node is not None and not self._is_clock_saved:
             # After a boot, the wall clock may be behind by any time, so it cannot tell how long the node was off.
             self._contents.node = replace(node, alive_at=None)
+
+    def _read_history(self, db: sqlite3.Connection) -> None:
+        """Note how far the lease history reaches, and give the open periods of older versions their lease's end."""
+        self._contents.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
+        now = boot_time() + self._wall_minus_boot
+        (last,) = db.execute("select max(heard_at) from past where heard_at < ?", (now,)).fetchone()
+        self._contents.history_until = last or 0.0
+        with contextlib.suppress(sqlite3.OperationalError):  # on a full disk, they stay open
+            db.execute(END_OPEN_PERIODS)
 
     def _written_at(self) -> float | None:
         """Return the latest modification time of the database and its log, or None if neither exists."""
@@ -439,6 +451,8 @@ class SqliteStore:
         has_stepped = self._has_clock_stepped()
         if self._is_clock_saved and not has_stepped:
             return
+        if not self._is_clock_saved:
+            self._history.settle(db)  # this boot's clock says nothing about the entries of the last one
         if has_stepped:
             step = wall_minus_boot() - self._wall_minus_boot
             db.execute("update block set promised_until = promised_until + ?", (step,))
@@ -450,6 +464,7 @@ class SqliteStore:
             db.execute("update replica_member set lost_at = lost_at + ?", (step,))
             db.execute("update lease set expires_at = expires_at + ?", (step,))
             db.execute("update lease set held_until = held_until + ? where held_until != 0", (step,))
+            self._history.follow_step(db, step)
             self._wall_minus_boot += step
         db.execute("insert or replace into clock values (1, ?, ?)", (boot_id(), self._wall_minus_boot))
         self._is_clock_saved = True
@@ -469,6 +484,8 @@ class SqliteStore:
             db.execute(f"pragma application_id = {APPLICATION_ID}")
         self._adjust_for_clock_step(db)
         changes.write(db, BlockKeys(self._pool), self._wall_minus_boot)
+        if changes.history:
+            self._history.write(db, changes.history, self._wall_minus_boot)
         db.execute("commit")
         if not self._has_partner_file and changes.names_partner:
             with contextlib.suppress(OSError):  # the commit has succeeded, and a later one tries again

@@ -13,7 +13,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.bindings import record_merge
 from ddhcp.core.state.lease import LEASED, Lease
-from ddhcp.store.history import HistoryRow
+from ddhcp.store.periods import HistoryRow
 from ddhcp.swarm.sync import AddressRecord
 from support.managed_lan6 import NAMES, ManagedLan6
 from support.virtual_lan import LEASE_S, VirtualLan, mac

@@ -19,26 +19,25 @@ from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
 from ddhcp.core.ipv6.holder import holder_key
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.ipv6.slots import slot_of
-from ddhcp.core.records import StoredHost, StoredPast
+from ddhcp.core.records import StoredHost, StoredLease, StoredPast
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.cluster import messages as m
-from ddhcp.daemon.history import backfill as history_backfill
-from ddhcp.daemon.history import query as history
-from ddhcp.daemon.history import recorder as history_recorder
 from ddhcp.daemon.history.query import History
-from ddhcp.daemon.history.recorder import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, HistoryRecorder
+from ddhcp.daemon.history.recorder import PRUNE_INTERVAL_S, HistoryRecorder
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.settings import schema
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
-from ddhcp.store.history import HistoryQuery, HistoryRow, read_periods
+from ddhcp.store.history import HistoryQuery, read_periods
+from ddhcp.store.periods import HistoryRow
 from ddhcp.swarm import MAX_MEMO_BYTES
+from ddhcp.system.clock import boot_time
 from support.api_host import CONFIG, SERVER_ID, client, lease
 from support.cluster import KEYED, Cluster, intercept, pass_time
+from support.history_lan import replace_clocks
 from support.stores import committed, load_store
-from support.virtual_lan import VirtualLan, mac
 
 PHONE, PRINTER = bytes((2, 0, 0, 0, 0, 1)), bytes((2, 0, 0, 0, 0, 2))
 ADDRESS = 0x0A000307
@@ -58,7 +57,7 @@ def read(path: Path, subject: int | bytes, at: int | None = None) -> list[Histor
 
 def test_history_is_queried_by_address_mac_and_time(tmp_path: Path) -> None:
     path = tmp_path / "store"
-    committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER))
+    committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER, until=400))
     committed(path, seen(350, PRINTER))
     assert read(path, ADDRESS, 160) == [HistoryRow(ADDRESS, PHONE, 100, 200, 200)]
     assert read(path, ADDRESS, 250) == []
@@ -88,9 +87,40 @@ def test_rows_that_ended_before_the_retention_time_are_pruned(tmp_path: Path) ->
     assert not load_store(path).has_history
 
 
+def test_an_open_period_of_an_earlier_version_gets_the_end_that_its_stored_lease_allows(tmp_path: Path) -> None:
+    path, now, slot = tmp_path / "store", boot_time(), slot_of(0x20010DB8 << 96, 128)
+    leases = [
+        StoredLease(1, b"a", PHONE + bytes(10), "leased", now + 600, granted_s=600, held_until=now + 4200),
+        StoredLease(2, b"a", PRINTER + bytes(10), "leased", now + 600),
+        StoredLease(3, b"a", PHONE + bytes(10), "released", now),
+    ]
+    periods = (SavePast(StoredPast(address, PHONE, 100, None), 0) for address in (1, 2, 3, 4, slot))
+    committed(path, *map(f.SaveLease, leases), *periods)
+    load_store(path)
+    ends = [row.ended_at for row in sorted(read(path, PHONE), key=lambda row: row.address)]
+    assert ends == [pytest.approx(time.time() + 4200, abs=60), 100, 100, 100, None]
+
+
+def test_a_period_that_would_never_end_is_pruned_unless_its_lease_runs(tmp_path: Path) -> None:
+    periods = (SavePast(StoredPast(address, PHONE, 100, 2.0**32), 0) for address in (1, 2))
+    running = f.SaveLease(StoredLease(1, b"a", PHONE + bytes(10), "leased", 2.0**32))
+    committed(tmp_path / "store", running, *periods, SavePast(None, 200))
+    assert [row.address for row in read(tmp_path / "store", PHONE)] == [1]
+
+
+def test_a_peer_of_an_earlier_version_copies_unix_times_and_no_end_marks(tmp_path: Path) -> None:
+    now = boot_time()
+    entries = (
+        StoredPast(ADDRESS, PHONE, at, until, is_since_boot=True) for at, until in ((now - 9, now + 9), (now, now))
+    )
+    committed(tmp_path / "store", *(SavePast(entry, 0) for entry in entries))
+    (row,) = read_periods(tmp_path / "store", HistoryQuery(None))
+    assert row.began_at == pytest.approx(time.time(), abs=60)
+
+
 def test_history_changes_round_trip_to_the_writer() -> None:
     effects: list[StoreEffect] = [
-        SavePast(StoredPast(ADDRESS, PHONE, 1, 2, b"a", b"b", b"c", b"d"), 0), SavePast(None, math.inf),
+        SavePast(StoredPast(ADDRESS, PHONE, 1, 2, b"a", b"b", b"c", b"d", 0.5, True), 0), SavePast(None, math.inf),
         SaveHost(StoredHost(PHONE, None, b"x", 1, bytes(8), is_removed=True)),
     ]  # fmt: skip
     assert unpack(pack(effects)) == effects
@@ -148,12 +178,10 @@ class Recording(Cluster):
 
     def __init__(self, directory: Path, patch: pytest.MonkeyPatch, config: NodeConfig = KEYED) -> None:
         super().__init__(config)
-        for module in (history, history_backfill, history_recorder):
-            patch.setattr(module, "time", self)
+        replace_clocks(patch, self.time, self.time)
         self.stores = [SqliteStore(directory / f"store{number}") for number in range(3)]
         self.queries: dict[int, History] = {}
         self.recorders = [self._attach(number) for number in range(3)]
-        self.writes = 0
         perform = self.swarm._perform
 
         def record(number: int, effect: f.Effect) -> None:
@@ -173,11 +201,7 @@ class Recording(Cluster):
     def _attach(self, number: int) -> HistoryRecorder:
         host, store = self.hosts[number], self.stores[number]
 
-        def save(effect: SavePast) -> None:
-            self.writes += 1
-            store.commit([effect])
-
-        recorder = HistoryRecorder(host.node, save, host.api.host_names, self.time)
+        recorder = HistoryRecorder(host.node, lambda effect: store.commit([effect]), host.api.host_names, self.time)
         queries = History(host.node, recorder, store.path, lambda work: settled(work()), host.api.cluster, self.time)
         host.history = queries.answer  # type: ignore[attr-defined]
         self.queries[number] = queries
@@ -197,12 +221,6 @@ class Recording(Cluster):
 
     def history(self, node: int, subject: str, **arguments: object) -> Any:
         return self.run(node, "history", subject=subject, **arguments)["history"]
-
-    def renew(self, node: int, number: int, address: str) -> None:
-        options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,))}
-        wanted = int(IPv4Address(address))
-        request = Message(xid=int(self.time()), chaddr=client(number), ciaddr=wanted, options=options)
-        self.swarm.client_sends(node, request, source=wanted, destination=SERVER_ID)
 
 
 @pytest.fixture
@@ -260,7 +278,7 @@ def test_a_row_ends_with_its_lease_although_no_node_recorded_that(cluster: Recor
     for recorder in cluster.recorders:
         recorder.retention_s = DAY_S
     (row,) = cluster.history(0, address)
-    assert row["ended_at"] == row["heard_at"]
+    assert row["ended_at"] == pytest.approx(cluster.time(), abs=1)
 
 
 def test_turning_it_on_records_the_current_leases_and_off_deletes_them(cluster: Recording) -> None:
@@ -283,15 +301,6 @@ def test_a_lease_that_outlasts_the_retention_time_is_not_pruned(cluster: Recordi
     cluster.keep(10)
     assert len(read(Path(str(cluster.stores[1].path)), int(IPv4Address(address)))) == 1
     assert cluster.recorders[1].deadline() <= cluster.time() + PRUNE_INTERVAL_S
-
-
-def test_history_writes_for_a_renewing_client_are_rate_limited(cluster: Recording) -> None:
-    address, cluster.writes = lease(cluster.swarm, 1, 1), 0
-    for _ in range(11):
-        cluster.swarm.run_for(WRITE_INTERVAL_S / 5)
-        cluster.renew(1, 1, address)
-    assert cluster.writes == 2
-    assert len(cluster.history(0, address)) == 1
 
 
 def test_a_long_history_with_ports_arrives_whole_although_datagrams_are_lost(cluster: Recording) -> None:
@@ -323,6 +332,47 @@ def test_a_reply_in_the_older_format_does_not_cut_a_history_short(cluster: Recor
 
     intercept(cluster, 0, is_lost)
     assert len(cluster.history(0, "10.0.3.7")) == 100
+
+
+def test_the_copy_of_an_open_period_ends_although_its_node_never_says_so(cluster: Recording) -> None:
+    cluster.recorders[0].copy(cluster.swarm.addresses[1], [HistoryRow(ADDRESS, PHONE, 100, 200, None)])
+    (row,) = read(Path(str(cluster.stores[0].path)), ADDRESS)
+    assert row.ended_at == 200 + KEYED.lease_time_s + KEYED.renewal_slack_s
+
+
+def test_a_returning_node_also_copies_an_older_entry_that_may_stand_for_a_missed_renewal(cluster: Recording) -> None:
+    cluster.swarm.run_for(2 * KEYED.renewal_slack_s)
+    cluster.run_timers(22)
+    cluster.stores[1].commit([seen(cluster.time() - KEYED.renewal_slack_s, until=cluster.time() + 60)])
+    for node in (0, None):
+        cluster.isolate(node)
+        cluster.swarm.run_for(900)
+        cluster.run_timers(12)
+    assert len(read(Path(str(cluster.stores[0].path)), ADDRESS)) == 1
+
+
+def test_an_ack_for_another_nodes_lease_is_written_once_per_slack_and_ends_with_a_release(cluster: Recording) -> None:
+    path, began = Path(str(cluster.stores[0].path)), cluster.time()
+    for event, wait_s in (("lease", 0), ("lease", 3000), ("lease", 700), ("lease", 100), ("release", 10)):
+        cluster.swarm.now += wait_s
+        cluster.recorders[0].on_hook((event, "10.0.3.7", PHONE.hex(":")))
+    assert read(path, ADDRESS) == [HistoryRow(ADDRESS, PHONE, began, began + 3700, began + 3810)]
+
+
+def test_a_replica_that_passes_on_an_ack_dates_it_itself(cluster: Recording) -> None:
+    address = lease(cluster.swarm, 1, 1)
+    pass_time(cluster, 2)
+    replica = next(number for number in cluster.swarm.storing(int(IPv4Address(address))) if number != 1)
+    cluster.swarm.now += 2 * KEYED.renewal_slack_s
+    cluster.recorders[replica].on_hook(("lease", address, client(1)[:6].hex(":")))
+    assert read(Path(str(cluster.stores[replica].path)), int(IPv4Address(address)))[0].heard_at == cluster.time()
+
+
+def test_only_a_batchs_last_row_of_an_address_counts_and_an_undated_release_is_not_exact(cluster: Recording) -> None:
+    states = ("leased", "expired", "released")
+    rows: list[StoreEffect] = [f.SaveLease(StoredLease(ADDRESS, b"a", PHONE, state, 0.0)) for state in states]
+    cluster.recorders[0].on_rows(rows)
+    assert rows[3:] == [SavePast(StoredPast(ADDRESS, PHONE, cluster.time(), -math.inf, is_since_boot=True), 0)]
 
 
 def test_an_unreachable_node_is_named(cluster: Recording) -> None:
@@ -401,19 +451,3 @@ def test_a_node_that_returns_has_the_history_of_its_absence_when_the_others_fail
             del row["heard_at"]
     assert found == expected
     assert found[0][0]["began_at"] == pytest.approx(began, abs=2)
-
-
-def test_a_lease_that_has_ended_in_a_power_cut_is_not_stretched_to_the_start(tmp_path: Path) -> None:
-    lan = VirtualLan(lease_time_s=3600)
-    (device,) = lan.arrive(1)
-    lan.stopped.update((0, 1))
-    lan.run_for(10 * 3600)
-    lan.restart(0)
-    granted_at = time.time() - 10 * 3600
-    rows = [SavePast(StoredPast(lan.held[device], mac(device), granted_at, None), 0.0)]
-    for _ in range(2):  # a second start records nothing new
-        recorder = HistoryRecorder(lan.nodes[0], rows.append, lambda: None, lambda: lan.now)
-        recorder.start(DAY_S, lan.now, has_history=True)
-    committed(tmp_path / "store", *rows)
-    (period,) = read(tmp_path / "store", lan.held[device])
-    assert granted_at + 3500 < period.ended_at < granted_at + 3 * 3600

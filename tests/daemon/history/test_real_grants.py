@@ -1,109 +1,336 @@
-"""A pair's history shows what was granted, although the lease table holds an address for longer."""
+"""The history shows what was granted, through restarts, outages and unset clocks, and at little cost in writes."""
 
 from __future__ import annotations
 
-import sqlite3
-from contextlib import closing
-from types import SimpleNamespace
+from contextlib import ExitStack, closing
 
 import pytest
 
 from ddhcp.core import dotted
-from ddhcp.core import effects as f
-from ddhcp.daemon.history import recorder
-from ddhcp.daemon.history.periods import Period, combined
-from ddhcp.store.database import MIGRATIONS
-from ddhcp.store.history import HistoryRow, write_history
+from ddhcp.dhcp import constants as c
+from ddhcp.store import history_writer
+from ddhcp.store.periods import HistoryRow, combined
 from support.api_host import Host
-from support.virtual_lan import VirtualLan
+from support.history_lan import DAY_S, EPOCH, RETENTION_S, HistoryLan
+from support.virtual_lan import FIRST_SERVER, VirtualLan, mac
 
-LEASE_S = 60
+HOUR_S = 3600
+NIGHT_S = 12 * HOUR_S
+LEASE_S = 600
 
 
-class RecordingPair(VirtualLan):
-    """As in the daemon, the entries for an event's rows follow those for its hooks."""
-
-    def __init__(self):
-        self.recorders = {}
-        self.entries = [[], []]
-        self.batches = [[], []]
-        super().__init__(lease_time_s=LEASE_S)
-
+class Site(HistoryLan):
     def time(self):
-        return self.now
+        return EPOCH + self.now
 
-    def attach(self, number, stored=()):
-        names = SimpleNamespace(of=lambda lease: b"")
-        made = recorder.HistoryRecorder(self.nodes[number], self.entries[number].append, lambda: names, self.time)
-        made.start(86400, self.now, has_history=True, stored=stored)
-        self.recorders[number] = made
-
-    def _perform(self, number, effect):
-        super()._perform(number, effect)
-        if isinstance(effect, f.RunHook) and number in self.recorders:
-            self.recorders[number].on_hook(effect.arguments)
-        elif isinstance(effect, f.SaveLease):
-            self.batches[number].append(effect)
-
-    def feed(self, number, event):
-        result = super().feed(number, event)
-        if number in self.recorders:
-            rows = self.batches[number]
-            self.recorders[number].on_rows(rows)
-            self.entries[number] += [row for row in rows if isinstance(row, f.SavePast)]
-            rows.clear()
-        return result
-
-    def crash(self, numbers, seconds):
-        self.stopped.update(numbers)
-        self.run_for(seconds)
+    def start(self, *numbers):
         for number in numbers:
-            del self.recorders[number]
-            stored = self.disks[number].start_event().leases
-            self.restart(number)
-            self.attach(number, stored)
+            self.launch(number, self.nodes[number].config)
+        self.run_for(30)
 
-    def periods(self, number):
-        with closing(sqlite3.connect(":memory:")) as db:
-            db.executescript("".join(MIGRATIONS))
-            write_history(db, self.entries[number])
-            return db.execute("select began_at, ended_at from past").fetchall()
+    def lease(self, device, at=None):
+        """Let a device get a lease, and return when that was."""
+        assert self.boot(device, at) or self.boot(device, at)
+        return EPOCH + self.answers[0].at
+
+    def prolong(self, device, at=0):
+        assert 0 not in self.renew_by_unicast([device], at)
+        return self.time()
+
+    def periods(self, number, device, *, fields=("began_at", "ended_at")):
+        """Return some fields of a device's periods, oldest first, in one list."""
+        return [row[field] for row in reversed(self.history(number, mac(device).hex(":"))) for field in fields]
+
+    def alone(self, number):
+        """Let the other servers die, so that only one history answers."""
+        for other in set(self.running()) - {number}:
+            self.crash(other)
+        self.run_for(200)
+        return number
+
+
+def about(*times):
+    return pytest.approx(list(times), abs=3)
 
 
 @pytest.fixture
-def pair(monkeypatch):
-    lan = RecordingPair()
-    monkeypatch.setattr(recorder, "time", lan)
-    for number in (0, 1):
-        lan.attach(number)
-    assert lan.boot(1, at=0)
-    lan.run_for(5)
-    return lan
+def site(tmp_path, monkeypatch):
+    with ExitStack() as stack:
+        yield lambda servers, lease_s=LEASE_S, **settings: stack.enter_context(
+            closing(Site(tmp_path, monkeypatch, servers, lease_time_s=lease_s, **settings))
+        )
 
 
-@pytest.mark.parametrize("crashed", [(), (0,), (1,), (0, 1)])
-def test_a_device_that_has_left_has_one_period_that_ends_with_its_lease(pair, crashed):
-    pair.crash(crashed, 150)
-    pair.run_for(400)
-    for number in (0, 1):
-        ((began_at, ended_at),) = pair.periods(number)
-        assert ended_at - began_at == pytest.approx(LEASE_S, abs=5)
+@pytest.mark.parametrize("asked", [0, 1])
+def test_without_an_outage_each_server_knows_the_exact_ends(site, asked):
+    lan = site(2)
+    came_at = [lan.lease(1, at=0), lan.lease(2, at=0)]
+    lan.run_for(300)
+    renewed_at = lan.prolong(1)
+    lan.give_back(2, at=0)
+    lan.run_for(2 * LEASE_S)
+    lan.alone(asked)
+    lan.stop(asked)
+    lan.start(asked)
+    assert lan.periods(asked, 1) == about(came_at[0], renewed_at + LEASE_S)
+    assert lan.periods(asked, 2) == about(came_at[1], renewed_at)
+
+
+def test_a_renewal_that_a_crash_has_kept_from_the_partner_still_counts(site):
+    lan = site(2)
+    lan.lease(1, at=0)
+    lan.run_for(300)
+    renewed_at = lan.prolong(1)
+    lan.crash(0)
+    lan.run_for(100)
+    lan.start(0)
+    lan.run_for(2 * HOUR_S)
+    assert renewed_at + LEASE_S <= lan.periods(1, 1)[1] < renewed_at + 2 * LEASE_S
+
+
+@pytest.mark.parametrize("halt", [Site.stop, Site.crash])
+def test_a_restart_does_not_forget_an_unwritten_renewal(site, halt):
+    lan = site(1)
+    came_at = lan.lease(1)
+    lan.run_for(300)
+    renewed_at = lan.prolong(1)
+    halt(lan, 0)
+    restarted_at = lan.time()
+    lan.start(0)
+    lan.run_for(2 * HOUR_S)
+    began_at, ended_at = lan.periods(0, 1)
+    assert [began_at] == about(came_at)
+    assert renewed_at + LEASE_S <= ended_at < restarted_at + 1.1 * LEASE_S
+
+
+def test_a_lease_that_has_ended_in_a_power_cut_is_not_stretched_to_the_devices_return(site):
+    lan = site(1)
+    came_at = lan.lease(1)
+    lan.crash(0)
+    lan.run_for(NIGHT_S)
+    lan.power_on(0)
+    lan.start(0)
+    back_at = lan.lease(1)
+    assert lan.periods(0, 1) == about(came_at, came_at + LEASE_S + HOUR_S, back_at, None)
+
+
+@pytest.mark.parametrize("error_s", [0, -4 * HOUR_S], ids=["right clock", "unset clock"])
+def test_a_returning_server_copies_what_it_has_missed(site, error_s):
+    lan = site(2, lease_s=DAY_S)
+    lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.stop(1)
+    came_at = lan.lease(2, at=0)
+    lan.run_for(100)
+    lan.give_back(2, at=0)
+    lan.run_for(4 * HOUR_S)
+    lan.prolong(1)
+    lan.power_on(1, error_s)
+    lan.start(1)
+    lan.set_clock(1)
+    lan.run_for(30)
+    assert lan.periods(0, 2) == lan.periods(lan.alone(1), 2) == about(came_at, came_at + 100)
+
+
+def test_a_server_that_was_cut_off_copies_what_it_has_missed(site):
+    lan = site(2)
+    lan.partition()
+    lan.run_for(200)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(2 * LEASE_S)
+    lan.partition(is_cut=False)
+    lan.run_for(200)
+    assert lan.periods(lan.alone(1), 1) == about(came_at, came_at + lan.granted[1])
+
+
+def test_a_lease_that_was_released_while_a_server_was_down_is_not_joined_with_the_next(site):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.stop(1)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.run_for(2 * HOUR_S)
+    back_at = lan.lease(1, at=0)
+    lan.start(1)
+    lan.run_for(HOUR_S + 100)
+    assert lan.periods(lan.alone(1), 1) == about(came_at, left_at, back_at, None)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.parametrize("error_s", [-NIGHT_S, -EPOCH], ids=["the time of the power cut", "1970"])
+def test_setting_the_clock_corrects_this_boots_entries(site, error_s, is_restarted):
+    lan = site(1)
+    evening = lan.lease(1)
+    lan.crash(0)
+    lan.run_for(NIGHT_S)
+    lan.power_on(0, error_s)
+    lan.start(0)
+    morning = [lan.lease(1), lan.lease(2)]
+    if is_restarted:
+        lan.stop(0)
+        lan.start(0)
+    lan.set_clock(0)
+    lan.run_for(1)
+    lan.crash(0)
+    lan.power_on(0)
+    lan.start(0)
+    assert lan.periods(0, 1) == about(evening, evening + LEASE_S + HOUR_S, morning[0], None)
+    assert lan.periods(0, 2) == about(morning[1], None)
+
+
+def test_a_release_before_the_clock_is_set_ends_an_older_period_at_the_right_time(site):
+    lan = site(1, lease_s=DAY_S)
+    came_at = lan.lease(1)
+    lan.crash(0)
+    lan.run_for(NIGHT_S)
+    lan.power_on(0, -NIGHT_S)
+    lan.start(0)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.set_clock(0)
+    lan.run_for(1)
+    assert lan.periods(0, 1) == about(came_at, left_at)
+
+
+def test_a_renewal_at_the_partner_just_before_the_clock_is_set_is_recorded(site):
+    lan = site(2, lease_s=DAY_S)
+    lan.lease(1, at=0)
+    lan.run_for(HOUR_S + 30)
+    lan.crash(1)
+    lan.power_on(1, -NIGHT_S)
+    lan.start(1)
+    renewed_at = lan.prolong(1)
+    lan.set_clock(1)
+    lan.run_for(30)
+    assert lan.periods(lan.alone(1), 1, fields=["heard_at"]) == about(renewed_at)
+
+
+def test_a_copy_from_a_board_whose_clock_is_unset_gets_the_right_times(site):
+    lan = site(2)
+    lan.crash(0)
+    lan.crash(1)
+    lan.run_for(NIGHT_S)
+    lan.power_on(0, -NIGHT_S)
+    lan.start(0)
+    lan.run_for(200)
+    came_at = lan.lease(1)
+    lan.give_back(1, at=0)
+    lan.run_for(2 * HOUR_S)
+    lan.power_on(1)
+    lan.start(1)
+    assert lan.periods(lan.alone(1), 1) == about(came_at, came_at)
+
+
+def test_a_pause_of_a_machine_that_has_run_for_days_moves_no_period(site):
+    lan = site(1, lease_s=DAY_S)
+    came_at = lan.lease(1)
+    lan.set_clock(0, 2 * DAY_S)
+    lan.run_for(1)
+    renewed_at = lan.prolong(1) + 2 * DAY_S
+    assert lan.periods(0, 1) == about(came_at, came_at + DAY_S + HOUR_S, renewed_at, None)
+
+
+def test_the_leases_that_a_partner_stores_again_after_its_pause_are_no_renewals(site):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.set_clock(lan.alone(0), 2 * DAY_S)
+    lan.run_for(1)
+    assert lan.periods(0, 1) == about(came_at, came_at + DAY_S + HOUR_S)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_the_join_of_a_new_server_is_no_renewal(site, is_restarted):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=1)
+    lan.run_for(HOUR_S)
+    lan.crash(1)
+    if is_restarted:
+        lan.stop(0)
+        lan.start(0)
+    lan.new_machine(1, 60)
+    lan.launch(1, lan.nodes[1].config, retention_s=0)
+    lan.run_for(30)
+    lan.set_retention(1, RETENTION_S)
+    lan.run_for(30)
+    fields = ("began_at", "heard_at", "ended_at")
+    assert lan.periods(0, 1, fields=fields) == about(came_at, came_at, None)
+    assert lan.periods(lan.alone(1), 1, fields=fields) == about(came_at, came_at, None)
+
+
+def test_turning_the_history_on_at_a_restart_begins_the_periods_then(site):
+    lan = site(1)
+    lan.set_retention(0, 0)
+    lan.lease(1)
+    lan.run_for(100)
+    lan.stop(0)
+    started_at = lan.time()
+    lan.start(0)
+    assert lan.periods(0, 1) == about(started_at, None)
+
+
+@pytest.mark.parametrize("asked", [0])
+@pytest.mark.parametrize("wanted_s", [[DAY_S, LEASE_S], [DAY_S, LEASE_S, DAY_S]], ids=["shortened", "long again"])
+def test_the_length_of_the_last_ack_outlasts_a_crash_of_both_servers(site, asked, wanted_s):
+    lan = site(2, lease_s=DAY_S)
+    lan.lease(1, at=0)
+    for lease_s in wanted_s:
+        lan.run_for(20)
+        renewal = {"ciaddr": lan.held[1], "options": [(c.OPT_LEASE_TIME, lease_s)], "to": FIRST_SERVER}
+        assert lan.exchange(c.REQUEST, 1, 0, **renewal).lease_time_s == lease_s
+        ends_at = lan.time() + lease_s
+    lan.run_for(20)
+    lan.crash(0)
+    lan.crash(1)
+    lan.run_for(2 * DAY_S)
+    lan.start(asked)
+    assert ends_at <= lan.periods(asked, 1)[1] <= ends_at + HOUR_S + 3
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("servers", [1, 2])
+def test_renewals_cause_no_commits_for_the_history(tmp_path, monkeypatch, servers):
+    def commits(retention_s):
+        (tmp_path / str(retention_s)).mkdir()
+        with closing(Site(tmp_path / str(retention_s), monkeypatch, servers, lease_time_s=HOUR_S)) as lan:
+            for number in range(servers):
+                lan.set_retention(number, retention_s)
+            devices = lan.arrive(10, at=0)
+            for _ in range(6):
+                lan.run_for(28 * 60)
+                lan.renew_by_unicast(devices, 0)
+            return sum(machine.daemon.store.commits for machine in lan.machines.values())
+
+    prunings = 3 * servers
+    assert commits(RETENTION_S) <= commits(0) + prunings
+
+
+def test_a_full_journal_is_settled(site, monkeypatch):
+    monkeypatch.setattr(history_writer, "MAX_JOURNAL", 3)
+    lan = site(1)
+    lan.crash(0)
+    lan.power_on(0, -NIGHT_S)
+    lan.start(0)
+    came_at = [lan.lease(device) for device in range(1, 6)]
+    lan.set_clock(0)
+    lan.run_for(1)
+    assert lan.periods(0, 1)[:1] == about(came_at[0] - NIGHT_S)
+    assert lan.periods(0, 5)[:1] == about(came_at[4] - NIGHT_S)
 
 
 @pytest.mark.parametrize("granter", [0, 1])
-def test_a_renewal_after_a_crash_continues_the_period(pair, granter):
-    pair.crash((0, 1), 5)
-    pair.run_for(20)
-    host = Host(pair, granter)
-    assert "may have ended sooner" in str(host.ask("explain", subject=dotted(pair.held[1])))
-    assert pair.renew_by_unicast([1], granter) == {LEASE_S}
-    assert "may have ended sooner" not in str(host.ask("explain", subject=dotted(pair.held[1])))
-    renewed_at = pair.now
-    pair.run_for(400)
-    for number in (0, 1):
-        ((_, ended_at),) = pair.periods(number)
-        assert ended_at - renewed_at == pytest.approx(LEASE_S, abs=5)
-        assert not pair.recorders[number]._last_ends
+def test_explain_doubts_an_end_only_until_the_next_renewal(granter):
+    lan = VirtualLan(lease_time_s=60)
+    assert lan.boot(1, at=0)
+    lan.run_for(5)
+    lan.stopped.update((0, 1))
+    lan.run_for(5)
+    lan.start(0, 1)
+    host = Host(lan, granter)
+    assert "may have ended sooner" in str(host.ask("explain", subject=dotted(lan.held[1])))
+    assert lan.renew_by_unicast([1], granter) == {60}
+    assert "may have ended sooner" not in str(host.ask("explain", subject=dotted(lan.held[1])))
 
 
 def test_explain_does_not_doubt_an_end_that_was_stored_exactly():
@@ -118,44 +345,9 @@ def test_explain_does_not_doubt_an_end_that_was_stored_exactly():
 
 def test_two_servers_that_have_served_a_device_name_the_same_one():
     def named(*reports):
-        return combined(Period(HistoryRow(1, b"m", *times, None), name, True) for name, *times in reports)[0].node
+        rows = (HistoryRow(1, b"m", *times, None, node=name, is_first_hand=True) for name, *times in reports)
+        return combined(rows)[0].node
 
     # A peer reports whole seconds, so its row seems to begin first.
-    assert named(("p", 1.5, 9.5), ("q", 1, 9)) == named(("p", 1, 9), ("q", 1.5, 9.5))
-    assert named(("p", 1.5, 20), ("q", 1, 9)) == "p"
-
-
-@pytest.mark.parametrize(("outage_s", "count"), [(5, 1), (150, 2)])
-def test_a_device_that_starts_over_after_an_outage_has_a_new_period_if_its_lease_ran_out(pair, outage_s, count):
-    pair.crash((0, 1), outage_s)
-    pair.run_for(15)
-    assert pair.boot(1)
-    pair.run_for(5)
-    assert pair.boot(1)
-    pair.run_for(5)
-    for number in (0, 1):
-        *ended, _ = pair.periods(number)
-        assert [end - start for start, end in ended] == pytest.approx([LEASE_S] * (count - 1), abs=5)
-
-
-def test_unrecorded_renewals_before_a_crash_make_no_gap(pair):
-    def renew():
-        for _ in range(5):
-            pair.run_for(25)
-            assert pair.renew_by_unicast([1], 0)
-
-    renew()
-    pair.crash((0, 1), 5)
-    renew()
-    assert pair.boot(1)
-    pair.run_for(5)
-    assert [len(pair.periods(number)) for number in (0, 1)] == [1, 1]
-
-
-@pytest.mark.parametrize("stopped", [0, 1])
-def test_the_restart_of_a_partner_is_no_sign_of_the_device(pair, stopped):
-    left_at = pair.now
-    pair.stop(stopped)
-    pair.crash((stopped,), 20)
-    pair.run_for(20)
-    assert max(entry.past.at for entries in pair.entries for entry in entries) < left_at
+    assert named((b"p", 1.5, 9.5), (b"q", 1, 9)) == named((b"p", 1, 9), (b"q", 1.5, 9.5))
+    assert named((b"p", 1.5, 20), (b"q", 1, 9)) == b"p"

@@ -28,7 +28,7 @@ from ..pool import FIRST_SLOT, Pool, dotted
 from ..records import StoredLease
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
-from ..state.lease import DECLINED, KEPT, LEASED
+from ..state.lease import DECLINED, LEASED
 from ..state.limits import remember
 from ..views import (
     BlockView,
@@ -346,10 +346,6 @@ class Inspection(Component):
         lease = running[0] if running else self._leases.of(b"", chaddr)
         return lease.stored() if lease is not None else None
 
-    def kept_leases(self) -> list[StoredLease]:
-        """Return the bindings that have ended here, but are not free yet. This reads the whole lease table."""
-        return [lease.stored() for lease in self._leases if lease.state is KEPT]
-
     def running_with(self, chaddr: bytes) -> list[StoredLease]:
         """Return the running leases of all clients that send this chaddr, also replicas."""
         return [lease.stored() for lease in self._leases.all_leases(b"", chaddr)]
@@ -414,12 +410,12 @@ class Inspection(Component):
         lease = self._leases.at(address)
         return lease.renewed_at if lease is not None and lease.renewed_at > LONG_AGO else None
 
-    def granted_until(self, address: Address) -> float | None:
-        """Return the latest end of the last known grant of ``address``; None for a lease that is only from a store."""
-        lease = self._leases.at(address)
-        if lease is None or lease.renewed_at == LONG_AGO:
+    def last_ack(self, lease: StoredLease) -> tuple[float, float] | None:
+        """Return when any node last acknowledged a lease, and until when at most; None if that is unknown."""
+        own = self._leases.at(lease.address)
+        if own is None or own.identity != lease.identity or not own.last_ack_s:
             return None
-        return lease.shortened_end() or lease.renewed_at + lease.term_s
+        return own.last_ack_at, own.last_ack_at + own.last_ack_s
 
     def shortened_end(self, lease: StoredLease) -> float | None:
         """Return the end of a running lease by its last ACK, if the address is held for longer. It may be past."""

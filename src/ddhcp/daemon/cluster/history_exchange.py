@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from ...core.pool import FIRST_SLOT
-from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow
+from ...store.history import LATEST, MAX_ROWS, HistoryQuery
+from ...store.periods import HistoryRow
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
 from .requests import END, Address, Outcome, Requests, RoundTrips
@@ -57,13 +58,13 @@ class HistoryExchange:
 
         return self.requests.fetch_all(peers, request, accept, now).map(conclude)
 
-    def fetch_since(
-        self, peer: Address, since: int, store: Callable[[Sequence[HistoryRow]], None], now: float
+    def copy(
+        self, peer: Address, query: HistoryQuery, store: Callable[[Sequence[HistoryRow]], None], now: float
     ) -> Deferred[Outcome]:
-        """Pass all rows that a peer has written since a Unix time to ``store``, page by page."""
+        """Pass a peer's rows for a query without a subject to ``store``, page by page."""
 
         def request(number: int, skip: int) -> None:
-            self._send(peer, m.PeriodsRequest(number, HistoryQuery(None, since), skip))
+            self._send(peer, m.PeriodsRequest(number, query, skip))
 
         def accept(reply: Reply, skip: int, now: float) -> int | None:
             if isinstance(reply, m.HistoryReply):

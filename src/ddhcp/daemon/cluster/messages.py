@@ -24,7 +24,8 @@ from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredHost
 from ...primitives.identifiers import LOW_HALF, MAX_SLOT, Address, NodeIdentity
-from ...store.history import LATEST, HistoryQuery, HistoryRow, Subject
+from ...store.history import LATEST, HistoryQuery, Subject
+from ...store.periods import HistoryRow
 from ...swarm import MAX_MEMO_BYTES, MAX_NAME_BYTES
 from ..shared_config.records import BUCKETS
 
@@ -527,8 +528,10 @@ def _read_periods_reply(data: bytes) -> PeriodsReply:
             (size,) = struct.unpack_from("B", data, position)
             texts += struct.unpack_from(f"{size}s", data, position + 1)
             position += 1 + size
-        mac += texts[0]
-        rows.append(HistoryRow(_slot_of_holder(address, mac), mac, began, heard, ended or None, *texts[1:]))
+        rest_of_mac, hostname, circuit_id, remote_id, node = texts
+        mac += rest_of_mac
+        slot = _slot_of_holder(address, mac)
+        rows.append(HistoryRow(slot, mac, began, heard, ended or None, hostname, circuit_id, remote_id, node))
     return PeriodsReply(number, tuple(rows), has_more)
 
 

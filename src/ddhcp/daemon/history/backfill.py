@@ -10,16 +10,16 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import partial
 from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
+from ...store.history import HistoryQuery
+from ...store.history_writer import CORRECTED_WITHIN_S
 from ..cluster.config_sync import SMALL_SWARM
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.requests import Outcome
-from ..runtime.deferred import Deferred, settled
 from .recorder import HistoryRecorder
 
 CHECK_INTERVAL_S: Final = 10.0
@@ -30,7 +30,7 @@ MARGIN_S: Final = 300
 
 @dataclass(slots=True)
 class _Progress:
-    complete_until: float | None = None  # the Unix time up to which nothing is missing; None before the first transfer
+    complete_until: float | None = None  # up to when nothing is missing; None before the first transfer
     is_current: bool = False  # the peer has been reachable ever since a transfer
     fetch_at: float = 0.0  # the earliest time for the next transfer; infinity during one
     retry_s: float = CHECK_INTERVAL_S
@@ -39,16 +39,13 @@ class _Progress:
 class HistoryBackfill:
     """Fetches the missed history from each peer that becomes reachable, in a swarm of up to SMALL_SWARM peers.
 
-    ``last_before(at)`` reads the Unix time of the last entry in this node's history before ``at``.
+    ``stopped_at``: the Unix time of the last entry in this node's history before its start.
     """
 
-    def __init__(
-        self, recorder: HistoryRecorder, cluster: ClusterDispatcher, last_before: Callable[[float], Deferred[float]]
-    ) -> None:
+    def __init__(self, recorder: HistoryRecorder, cluster: ClusterDispatcher, stopped_at: float) -> None:
         self._recorder = recorder
         self._cluster = cluster
-        self._last_before = last_before
-        self._started_at = time.time()
+        self._stopped_at = stopped_at
         self._peers: dict[NodeIdentity, _Progress] = {}
         self._check_at = 0.0
         self._now = 0.0  # the time of the latest ``run``, for the callbacks of a transfer
@@ -71,26 +68,21 @@ class HistoryBackfill:
             if peer not in peers:
                 progress.is_current = False
             elif progress.is_current:
-                progress.complete_until = time.time()
+                progress.complete_until = now
             elif now >= progress.fetch_at:
                 self._start_transfer(peer, progress)
 
     def _start_transfer(self, peer: NodeIdentity, progress: _Progress) -> None:
         progress.fetch_at = math.inf
-        gap_start = self._stopped_at if progress.complete_until is None else settled(progress.complete_until)
-        gap_start.chain(partial(self._fetch, peer)).then(partial(self._finish, progress))
-
-    @cached_property
-    def _stopped_at(self) -> Deferred[float]:
-        """When this node last recorded anything before its start.
-
-        It is read only once: after the first transfer, copied rows fill the gap and would hide where it began.
-        """
-        return self._last_before(self._started_at)
-
-    def _fetch(self, peer: NodeIdentity, since: float) -> Deferred[Outcome]:
+        since = self._stopped_at
+        age_s = 2 * CORRECTED_WITHIN_S  # a whole journal, since no clock tells how long this node was off
+        if progress.complete_until is not None:
+            age_s = self._now - progress.complete_until
+            since = time.time() - age_s
+        margin_s = MARGIN_S + self._recorder.slack_s  # an older entry may stand for a renewal that was missed
+        query = HistoryQuery(None, max(0, int(since) - margin_s), int(age_s) + margin_s)
         store = partial(self._recorder.copy, peer)
-        return self._cluster.history.fetch_since(peer, max(0, int(since) - MARGIN_S), store, self._now)
+        self._cluster.history.copy(peer, query, store, self._now).then(partial(self._finish, progress))
 
     def _finish(self, progress: _Progress, outcome: Outcome | Exception) -> None:
         # ENDLESS: the peer has more pages than a transfer may have. Another attempt would end in the same way.

@@ -21,7 +21,8 @@ from ...core import Node, dotted
 from ...core.ipv6.holder import read_holder
 from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import NodeIdentity
-from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, last_entry_before, read_periods
+from ...store.history import LATEST, MAX_ROWS, HistoryQuery, read_periods
+from ...store.periods import HistoryRow, combined
 from ..api.arguments import Arguments, RequestError
 from ..api.families import prefix_argument
 from ..cluster.dispatcher import ClusterDispatcher
@@ -30,7 +31,6 @@ from ..rows import ETHERNET_SIZE, address_text, binding_fields, hostname_text, m
 from ..runtime.deferred import Deferred, both, settled
 from ..runtime.one_at_a_time import OneAtATime
 from .backfill import HistoryBackfill
-from .periods import Period, combined
 from .recorder import HistoryRecorder
 
 if TYPE_CHECKING:
@@ -43,7 +43,10 @@ _OFF: Final = (
 
 
 class History:
-    """Queries the lease history. ``path`` is the store's file; ``background`` runs a function in a thread."""
+    """Queries the lease history. ``path`` is the store's file; ``background`` runs a function in a thread.
+
+    ``stopped_at``: the Unix time of the last entry before this node's start.
+    """
 
     def __init__(
         self,
@@ -53,6 +56,7 @@ class History:
         background: Callable[[Callable[[], Any]], Deferred[Any]],
         cluster: ClusterDispatcher,
         clock: Callable[[], float],
+        stopped_at: float = 0.0,
     ) -> None:
         self._node = node
         self._recorder = recorder
@@ -61,20 +65,17 @@ class History:
         self._background = OneAtATime(background).run
         self._cluster = cluster
         self._clock = clock
-        self._backfill = HistoryBackfill(recorder, cluster, self._last_before)
+        self.backfill = HistoryBackfill(recorder, cluster, stopped_at)
         cluster.history.read = self.read  # answers the peers' queries
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due; infinity if never."""
-        return min(self._recorder.deadline(), self._backfill.deadline())
+        return min(self._recorder.deadline(), self.backfill.deadline())
 
     def run(self, now: float) -> None:
         """Prune the lease history, and copy what this node has missed."""
         self._recorder.run(now)
-        self._backfill.run(now)
-
-    def _last_before(self, at: float) -> Deferred[float]:
-        return settled(at) if self._path is None else self._background(partial(last_entry_before, self._path, at))
+        self.backfill.run(now)
 
     def read(self, query: HistoryQuery, skip: int = 0, limit: int = MAX_ROWS) -> Deferred[list[HistoryRow]]:
         """Read this node's lease history."""
@@ -94,39 +95,39 @@ class History:
                 # Version 0.3 ignores such a query, but has nothing to add. So only peers that use IPv6 count as silent.
                 silent = set(filter(self._node.inspect.slots.is_used_by, silent))
             by_node = {**reported, self._node.inspect.address: own}
-            periods = combined(self._period(row, node) for node, rows in by_node.items() for row in rows)
+            periods = combined(self._reported(row, node) for node, rows in by_node.items() for row in rows)
             return self._close_ended(periods).map(lambda closed: self._answer(query, closed, silent))
 
         return both(self.read(query), self._cluster.query_history(query, self._clock())).chain(merge)
 
-    def _period(self, row: HistoryRow, reporter: NodeIdentity) -> Period:
-        return Period(row, hostname_text(row.node) or self._name(reporter), is_first_hand=not row.node)
+    def _reported(self, row: HistoryRow, reporter: NodeIdentity) -> HistoryRow:
+        return row if row.node else replace(row, node=(self._name(reporter) or "").encode(), is_first_hand=True)
 
-    def _close_ended(self, periods: list[Period]) -> Deferred[list[Period]]:
-        """Check the periods without an end against the current leases, and return all periods.
+    def _close_ended(self, periods: list[HistoryRow]) -> Deferred[list[HistoryRow]]:
+        """Check the periods that seem to last against the current leases, and return all periods.
 
-        If such a lease is over, no node has recorded its end. The period then ends at the last renewal.
+        If such a lease is over, no node has recorded its end. An open period then ends at the last renewal.
         """
 
-        def close_if_over(position: int, has_ended: bool) -> list[Period]:
+        def close_if_over(position: int, has_ended: bool) -> list[HistoryRow]:
             if has_ended:
-                row = periods[position].row
-                periods[position] = replace(periods[position], row=replace(row, ended_at=row.heard_at))
+                row = periods[position]
+                periods[position] = replace(row, ended_at=row.heard_at if row.ended_at is None else time.time())
             return periods
 
-        periods = [replace(each, row=self._recorder.with_shortened_end(each.row)) for each in periods]
-        checked: Deferred[list[Period]] = settled(periods)
-        lasting = [(position, each.row) for position, each in enumerate(periods) if _end_of(each.row) is None]
+        periods = [self._recorder.with_shortened_end(row) for row in periods]
+        checked: Deferred[list[HistoryRow]] = settled(periods)
+        lasting = [(position, row) for position, row in enumerate(periods) if _end_of(row) is None]
         for position, row in lasting[:MAX_VERIFIED]:
             has_ended = self._cluster.has_ended(row.address, row.mac, self._clock())
             checked = both(checked, has_ended).map(itemgetter(1)).map(partial(close_if_over, position))
         return checked
 
-    def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[NodeIdentity]) -> replies.History:
-        matching = [each for each in periods if query.matches(each.row)][:MAX_ROWS]
+    def _answer(self, query: HistoryQuery, periods: list[HistoryRow], silent: set[NodeIdentity]) -> replies.History:
+        matching = list(filter(query.matches, periods))[:MAX_ROWS]
         return {
-            "history": [_row(each) for each in matching if each.row.address < FIRST_SLOT],
-            "history6": [_row6(each) for each in matching if each.row.address >= FIRST_SLOT],
+            "history": [_row(row) for row in matching if row.address < FIRST_SLOT],
+            "history6": [_row6(row) for row in matching if row.address >= FIRST_SLOT],
             "kept_s": self._recorder.retention_s,
             "silent": [str(self._name(node)) for node in sorted(silent)],
         }
@@ -161,7 +162,7 @@ def _subject(text: str) -> int | bytes | str:
 
 def _end_of(row: HistoryRow) -> int | None:
     """Return when a period ended; None if it has no end, or only an estimated end in the future."""
-    return None if row.ended_at is None or row.ended_at > time.time() else int(row.ended_at)
+    return None if row.until > time.time() else int(row.until)
 
 
 def _port_text(value: bytes) -> str | None:
@@ -169,23 +170,22 @@ def _port_text(value: bytes) -> str | None:
     return (value.decode() if value.isascii() and value.decode().isprintable() else value.hex(":")) or None
 
 
-def _row(period: Period) -> replies.Past:
-    return {"address": dotted(period.row.address), "mac": mac_text(period.row.mac), **_period_fields(period)}
+def _row(row: HistoryRow) -> replies.Past:
+    return {"address": dotted(row.address), "mac": mac_text(row.mac), **_period_fields(row)}
 
 
-def _row6(period: Period) -> replies.Past6:
-    held = binding_fields(read_holder(period.row.mac))  # its IAID is not recorded
+def _row6(row: HistoryRow) -> replies.Past6:
+    held = binding_fields(read_holder(row.mac))  # its IAID is not recorded
     return {
         "address": held["address"],
         "type": held["type"],
         "duid": held["duid"],
         "mac": held["mac"],
-        **_period_fields(period),
+        **_period_fields(row),
     }
 
 
-def _period_fields(period: Period) -> replies.Period:
-    row = period.row
+def _period_fields(row: HistoryRow) -> replies.Period:
     return {
         "hostname": hostname_text(row.hostname),
         "circuit_id": _port_text(row.circuit_id),
@@ -193,5 +193,5 @@ def _period_fields(period: Period) -> replies.Period:
         "began_at": int(row.began_at),
         "heard_at": int(row.heard_at),
         "ended_at": _end_of(row),
-        "node": period.node,
+        "node": hostname_text(row.node),
     }

@@ -2,10 +2,12 @@
 
 Replicas record a lease as its owner does, so the history is as redundant as the leases, without further traffic.
 
-A replica is another server's copy of a lease. An *entry* (``StoredPast``) says that a device had an address at the time
-``at``. Its ``until`` is None if a later entry will record the end, equal to ``at`` if this entry is the end, and else
-an estimate. The store joins the entries into periods. For DHCPv6, ``address`` is a number from ``FIRST_SLOT`` on, and
-``mac`` is a key that also contains the real address and the DUID.
+A replica is another server's copy of a lease. An *entry* (``StoredPast``) tells of an ACK, or of the end of a lease.
+Like a stored lease, the entry of an ACK allows for the renewals within ``store.renewal-slack``. So they need no write,
+and no crash can make a period too short. Only the ACKs count: the lease table may hold an address for longer.
+
+For DHCPv6, ``address`` is a number from ``FIRST_SLOT`` on, and ``mac`` is a key that also contains the real address and
+the DUID.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
@@ -25,19 +28,22 @@ from ...core.ipv6.prefix import BITS
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease, StoredPast
+from ...core.state.lease import ROUNDING_S
 from ...core.state.limits import remember, sweep
+from ...core.state.terms import with_margin_s
 from ...dhcp import suboptions
 from ...primitives.identifiers import Address, NodeIdentity
-from ...store.history import HistoryRow
+from ...store.history import PRESENT
+from ...store.history_writer import CORRECTED_WITHIN_S
+from ...store.periods import HistoryRow
 from ..host_names import HostNames
 from ..rows import ETHERNET_SIZE
 from .lease_scan import LeaseScan
 
-WRITE_INTERVAL_S: Final = 600.0  # minimum interval between history writes for a renewing client
 PRUNE_INTERVAL_S: Final = 3600.0
 MAX_CACHED_WRITES: Final = 65536  # cached last writes; a miss costs one extra write
 LEASES_PER_STEP: Final = 500  # recorded in one iteration of the event loop when the history is turned on
-COPY_LASTS_S: Final = 60.0  # a copied period without an end lasts this long, unless this node's own entries continue it
+ACK_SENT_WITHIN_S: Final = 30.0  # of its grant, since it may wait for the disk
 _CIRCUIT_ID, _REMOTE_ID = 1, 2  # RFC 3046 2.0
 
 
@@ -55,25 +61,18 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
-        self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()  # holder and time of the last write
-        self._last_ends: dict[Address, float] = {}  # as stored before the start, by the node's clock
-        self._started_at = 0.0
+        # By address: the holder in the last entry, and the end that the entry allows for.
+        self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()
+        self._to_wall = time.time() - clock()
+        self._resumed_at = -math.inf  # after a pause of the machine, which hides when the earlier ACKs were
         self._prune_at = math.inf
         self._predating = LeaseScan(node)  # of the leases that were running when the history was turned on
 
-    def start(self, retention_s: int, now: float, *, has_history: bool, stored: Sequence[StoredLease] = ()) -> None:
-        """Set the retention time after the store is loaded. ``has_history``: an earlier run has left entries.
-
-        ``stored``: the leases as the store had them, before the node allowed for renewals that were not written.
-        """
-        self._started_at = now
-        if retention_s:
-            self._last_ends = {row.address: row.expires_at for row in stored if row.state == "leased"}
+    def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
+        """Set the retention time after the store is loaded. ``has_history``: an earlier run has left entries."""
         if has_history:
             self.retention_s = retention_s
             self._prune_at = now
-            for lease in self._node.inspect.kept_leases():  # else a client's return would stretch its ended period
-                self.record(lease)
         else:
             self.set_retention(retention_s, now)
 
@@ -81,19 +80,18 @@ class HistoryRecorder:
         """Change the lease history's retention time."""
         if retention_s == self.retention_s:
             return
+        self._written.clear()
         if not retention_s:
             self._predating.cancel()
-            self._last_ends.clear()
-            self._written.clear()
         elif not self.retention_s:
             # The history is turned on. Record all running leases, since a client may not be heard for days.
             self._predating.start()
-            self._written.clear()
         self.retention_s = retention_s
         self._prune_at = now
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to prune the lease history or record current leases; infinity if never."""
+        self._follow_clock()
         return 0.0 if self._predating.is_running else self._prune_at
 
     def run(self, now: float) -> None:
@@ -102,8 +100,24 @@ class HistoryRecorder:
             self._prune(now)
         if self._predating.is_running:
             for lease in self._predating.next_batch(LEASES_PER_STEP):
-                if lease.state == "leased":
-                    self._save(self._of_lease(lease))
+                self._record_predating(lease, now)
+
+    def _record_predating(self, lease: StoredLease, now: float) -> None:
+        """If the last ACK is unknown, a lease's period begins now. But if a peer has sent it, the peer knows better."""
+        ack = self._node.inspect.last_ack(lease)
+        if lease.state == "leased" and (ack or not self._node.inspect.place(lease.address)):
+            self._save(self._of_ack(lease, *ack or (now, lease.expires_at)))
+
+    def _follow_clock(self) -> None:
+        """After a step of the wall clock, cause a commit, at which the store corrects its times."""
+        now = self._clock()
+        to_wall = time.time() - now
+        if self.retention_s and abs(to_wall - self._to_wall) > ROUNDING_S:
+            self._prune_at = now
+            if now >= CORRECTED_WITHIN_S:
+                self._resumed_at = now
+                self._written.clear()
+        self._to_wall = to_wall
 
     def _prune(self, now: float) -> None:
         if self.retention_s:
@@ -115,132 +129,130 @@ class HistoryRecorder:
 
     def on_rows(self, rows: list[StoreEffect]) -> None:
         """Add the history of the leases in a batch of store rows to that batch."""
-        if self.retention_s:
-            leases = [row.lease for row in rows if isinstance(row, SaveLease)]
-            for lease in leases:
-                rows += self._of_row(lease)
-
-    def _of_row(self, lease: StoredLease) -> list[SavePast]:
-        """Return the entries for a row that the node stores, if the row shows a running grant or an end.
-
-        A lease is also stored as running at its expiry, and after a crash for as long as it might have been renewed.
-        """
-        if lease.state == "leased":
-            ends_at = self._node.inspect.granted_until(lease.address)
-            if ends_at is None or min(ends_at, lease.expires_at) <= self._clock():
-                return []
-            heard_at = self._node.inspect.sighting(lease.address).heard_at
-            age_s = 0.0 if heard_at is None else self._clock() - heard_at  # a partner's restart stores old grants again
-            return [*self._end_in_outage(lease.address), self._of_lease(lease, age_s)]
-        entry = self._of_lease(lease)
-        self._last_ends.pop(lease.address, None)
-        return [entry]
-
-    def _end_in_outage(self, address: Address) -> list[SavePast]:
-        """At the first grant of an address since the start, return the end of a lease that ran out before.
-
-        A stored end omits most renewals. So it counts only if the client has started over, within a lease time.
-        """
-        ended_at = self._last_ends.pop(address, math.inf)
-        lease = self._node.inspect.record(address) if ended_at < self._clock() else None
-        if lease is None or self._clock() > self._started_at + lease.term_s:
-            return []
-        decisions = self._node.decisions.of(lease.chaddr)
-        if not any(each.message == "DISCOVER" or each.reason == "other-server-chosen" for each in decisions):
-            return []
-        return [self._of_lease(replace(lease, state="expired", expires_at=ended_at))]
-
-    def _overdue_s(self, address: Address) -> float:
-        """Return how long ago the last known grant of an address ran out; 0 if it still runs, or none is known."""
-        ends_at = self._node.inspect.granted_until(address) or self._last_ends.get(address, math.inf)
-        return max(0.0, self._clock() - ends_at)
-
-    def with_shortened_end(self, row: HistoryRow) -> HistoryRow:
-        """Close a period whose shortened lease has run out. Its end is recorded only when the address is given up."""
-        inspect = self._node.inspect
-        at = time.time()
-        lease = inspect.record(row.address) if row.ended_at is None or row.ended_at > at else None
-        if lease is None or self._holder(lease) != row.mac:
-            return row
-        ends_at = inspect.shortened_end(lease)
-        if ends_at is None or ends_at > self._clock():
-            return row
-        ended_at = at - (self._clock() - ends_at)
-        return replace(row, heard_at=ended_at, ended_at=ended_at)
+        if not self.retention_s:
+            return
+        self._follow_clock()
+        for lease in {row.lease.address: row.lease for row in rows if isinstance(row, SaveLease)}.values():
+            ack = self._node.inspect.last_ack(lease)
+            if lease.state != "leased":
+                rows.append(self._of_end(lease, ack))
+            elif ack is not None and ack[0] >= self._resumed_at:  # a lease is also stored again after a restart
+                rows.append(self._of_ack(lease, *ack))
 
     def record(self, lease: StoredLease) -> None:
-        """Record a binding that is not kept in the lease store, such as an address that a host has registered."""
-        if self.retention_s:
-            self._save(self._of_lease(lease))
+        """Record an address that a host has registered, which is not kept in the lease store."""
+        if not self.retention_s:
+            return
+        if lease.state == "leased":
+            self._save(self._of_ack(lease, lease.expires_at - lease.granted_s, lease.expires_at))
+        else:
+            self._save(self._ending(lease.address, self._holder(lease), lease.expires_at, is_exact=True))
 
     def on_hook(self, arguments: tuple[str, ...]) -> None:
-        """Record an ACK of this node, or the end of a lease. ``arguments``: event, address, MAC address, any DUID."""
+        """Record an ACK or an end that no stored row shows. ``arguments``: event, address, MAC address, any DUID."""
         event = arguments[0]
         if not self.retention_s or event not in ("lease", "release", "lease6", "release6"):
             return
-        at = time.time()
+        now = self._clock()
         address, mac = _address_and_holder(*arguments[1:])
+        lease = self._lease_of(address, mac)
         if event.startswith("release"):
-            self._written.pop(address, None)
-            at -= self._overdue_s(address)
-            self._save(_appending(StoredPast(address, mac, at, until=at)))
+            if lease is None:  # the address has passed to another device, or to none
+                self._save(self._ending(address, mac, now, is_exact=False))
             return
-        written_for, written_at = self._written.get(address, (b"", 0.0))
-        if written_for == mac and 0 <= at - written_at < WRITE_INTERVAL_S:  # negative after a step of the clock
-            return
-        for end in self._end_in_outage(address):
-            self._save(end)
-        sweep(self._written, lambda _, written: at >= written[1] + WRITE_INTERVAL_S)
-        remember(self._written, address, (mac, at), MAX_CACHED_WRITES)
-        # This node sees the end of its own leases. For another node's lease, it can only estimate the end.
-        is_own = self._node.inspect.lease(address) is not None
-        self._save(_appending(StoredPast(address, mac, at, until=None if is_own else self._estimate_end(address, at))))
+        ack = self._node.inspect.last_ack(lease) if lease else None
+        if ack is None or ack[0] < now - ACK_SENT_WITHIN_S:  # another node has granted the lease
+            ack = now, now + self._term_s(address, mac)
+        at, ends_at = ack
+        holder, until = self._written.get(address, (b"", 0.0))
+        if holder != mac or not -ROUNDING_S <= until - ends_at <= self.slack_s + ROUNDING_S:
+            self._save(self._granting(StoredPast(address, mac, at, ends_at + self.slack_s, is_since_boot=True)))
 
     def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow]) -> None:
-        """Add periods that a peer has recorded. The store skips those that it has already.
-
-        No time of a copy lies more than ``COPY_LASTS_S`` ahead, since this node might never learn of the period's end.
-        """
+        """Add rows that a peer has recorded."""
         if not self.retention_s:
             return
         peer_name = self._node.inspect.name_of(peer).encode()
-        latest = time.time() + COPY_LASTS_S
-        for row in rows:
+        now = self._clock()
+        for sent in rows:
+            is_recent = sent.began_at > PRESENT / 2
+            row = sent.with_times(lambda at: now + (at - PRESENT) / 1000) if is_recent else sent
+            # This node might never learn of the end of an open period.
+            until = row.ended_at or row.heard_at + self._term_s(row.address, row.mac) + self.slack_s
             past = StoredPast(
-                row.address, row.mac, at=min(row.heard_at, latest), until=min(row.ended_at or math.inf, latest),
-                hostname=row.hostname, circuit_id=row.circuit_id, remote_id=row.remote_id, node=row.node or peer_name,
-                began_at=min(row.began_at, latest),
+                row.address, row.mac, row.heard_at, until, row.hostname, row.circuit_id, row.remote_id,
+                row.node or peer_name, began_at=row.began_at, is_since_boot=is_recent,
             )  # fmt: skip
-            self._save(_appending(past))
+            self._save(SavePast(past, kept_since=0.0))
 
-    def _estimate_end(self, address: Address, at: float) -> float:
-        """Estimate a lease's end. Its client may renew for ``WRITE_INTERVAL_S`` without a further entry."""
-        return at + self._node.subnets.lease_time_at(address) + WRITE_INTERVAL_S
+    def with_shortened_end(self, row: HistoryRow) -> HistoryRow:
+        """Close a period whose shortened lease has run out. Its end is recorded only when the address is given up."""
+        lease = self._lease_of(row.address, row.mac)
+        ends_at = self._node.inspect.shortened_end(lease) if lease else None
+        if ends_at is None or ends_at > self._clock():
+            return row
+        ended_at = ends_at + time.time() - self._clock()
+        return replace(row, heard_at=ended_at, ended_at=ended_at) if row.heard_at < ended_at < row.until else row
 
-    def _of_lease(self, lease: StoredLease, age_s: float = 0.0) -> SavePast:
-        """Return the entry for a stored lease: its end if it is not running, and else its grant ``age_s`` ago."""
-        at = time.time()
-        mac = self._holder(lease)
+    @property
+    def slack_s(self) -> int:
+        """For how long the renewals after an entry need none of their own."""
+        return self._node.config.renewal_slack_s
+
+    def _lease_of(self, address: Address, holder: bytes) -> StoredLease | None:
+        lease = self._node.inspect.record(address)
+        return lease if lease is not None and self._holder(lease) == holder else None
+
+    def _term_s(self, address: Address, holder: bytes) -> int:
+        """Return the likely length of a lease that another node has granted."""
+        lease = self._lease_of(address, holder)
+        return lease.term_s if lease is not None and lease.term_s else self._node.subnets.lease_time_at(address)
+
+    def _of_ack(self, lease: StoredLease, at: float, ends_at: float) -> SavePast:
+        """Return the entry for a running lease, whose last ACK was ``at`` a time."""
         inspect = self._node.inspect
         port = suboptions(lease.relay_info)
         if lease.address >= FIRST_SLOT:
             held = inspect.slots.binding(lease)
             port = {_CIRCUIT_ID: held.interface_id, _REMOTE_ID: held.remote_id}
-        if lease.state != "leased":
-            # The lease may have ended while this node was down.
-            at -= max(self._overdue_s(lease.address), self._clock() - lease.expires_at)
-            return _appending(StoredPast(lease.address, mac, at, until=at))
-        # A node may lose its replica before the lease ends, and would then never record the end. So the entry of a
-        # replica gets an estimate. ``held_until`` covers the renewals that the replica is not told of.
-        is_own = inspect.lease(lease.address) is not None
-        left_s = max(lease.expires_at, lease.held_until) - self._clock()
-        until = None if is_own else at + max(1.0, left_s)  # later than ``at``, or the entry would record the end
+        # A partner reports the end of its ACK together with any time that a restart has added.
+        until = min(ends_at, at + (lease.term_s or math.inf)) + self.slack_s
         server = inspect.place(lease.address) or lease.allocator  # ``place``: another node at which the client renewed
         past = StoredPast(
-            lease.address, mac, at - age_s, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
-            port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",
+            lease.address, self._holder(lease), at, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
+            port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"", is_since_boot=True,
         )  # fmt: skip
-        return _appending(past)
+        return self._granting(past)
+
+    def _of_end(self, lease: StoredLease, ack: tuple[float, float] | None) -> SavePast:
+        """Return the entry for a lease that is over.
+
+        The end is exact only at the node that has received the release, or has seen the lease run out. Any other may
+        hear of it much later.
+        """
+        now = self._clock()
+        ending = partial(self._ending, lease.address, self._holder(lease))
+        acked_at, ends_at = ack or (-math.inf, math.inf)
+        if lease.released_at is not None:
+            return ending(min(ends_at, max(acked_at, lease.released_at)), is_exact=True)
+        if now < ends_at:
+            return ending(now, is_exact=ack is not None and lease.state == "released")
+        # If the address was held for longer, a partner may have renewed the lease just before a crash.
+        is_on_time = now <= acked_at + with_margin_s(ends_at - acked_at) + 2 * ROUNDING_S
+        is_shortened = ends_at - acked_at < lease.term_s - ROUNDING_S
+        if is_on_time or is_shortened:
+            return ending(ends_at, is_exact=lease.state == "expired")
+        return ending(now, is_exact=False)
+
+    def _granting(self, past: StoredPast) -> SavePast:
+        now = self._clock()
+        sweep(self._written, lambda _, written: written[1] < now)
+        remember(self._written, past.address, (past.mac, past.until or now), MAX_CACHED_WRITES)
+        return SavePast(past, kept_since=0.0)
+
+    def _ending(self, address: Address, holder: bytes, at: float, *, is_exact: bool) -> SavePast:
+        self._written.pop(address, None)
+        return SavePast(StoredPast(address, holder, at, at if is_exact else -math.inf, is_since_boot=True), 0.0)
 
     def _holder(self, lease: StoredLease) -> bytes:
         """Return what the history has in place of the MAC address of a lease's client."""
@@ -259,7 +271,3 @@ def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tupl
     first = int(IPv6Address(text))
     length = int(bits or BITS)
     return slot_of(first, length), holder_key(octets, first, length, bytes.fromhex(duid.replace(":", "")))
-
-
-def _appending(past: StoredPast) -> SavePast:
-    return SavePast(past, kept_since=0.0)

@@ -1,0 +1,168 @@
+"""Write the lease history, and correct it when the wall clock turns out to have been wrong.
+
+An entry normally joins its period at once. But that cannot be undone, and after a start two things are in doubt:
+
+* A board without a battery boots with the time of its power cut. Its new leases only seem to continue the old ones.
+* A peer may yet report that a lease was released while this node was down.
+
+So for a while, entries are only appended to the *journal*: the rows of the table ``past`` with a negative rowid.
+A step of the clock moves those rows, and readers join them with the others. Finally the journal is *settled*.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable
+from itertools import zip_longest
+from operator import attrgetter
+from pathlib import Path
+from typing import Final
+
+from ..core.effects import SavePast
+from ..core.pool import FIRST_SLOT
+from ..core.records import StoredPast
+from ..primitives.identifiers import Address
+from ..system.clock import boot_time
+from . import disk_space
+from .contents import shifted
+from .history import COLUMNS, IS_VALID, LATEST
+from .periods import HistoryRow, combined, end_mark
+
+# Of uptime; a power cut may take the time server away too. A later step rather follows a pause of a virtual machine.
+CORRECTED_WITHIN_S: Final = 86400.0
+COPIED_WITHIN_S: Final = 600.0  # after a start, for the peers' histories
+MAX_JOURNAL: Final = 10_000  # rows; settling them delays one commit
+_SAME_EVENT_S: Final = 3  # two nodes date one event up to this far apart
+_YEAR_S: Final = 365 * 86400
+
+_values: Final = attrgetter(*COLUMNS.split(", "))
+_PUT: Final = f"insert or replace into past (rowid, {COLUMNS}) values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+_APPEND: Final = _PUT.replace("(?,", "((select min(0, coalesce(min(rowid), 0)) - 1 from past),")
+_INSERT: Final = _PUT.replace("(?,", "((select max(0, coalesce(max(rowid), 0)) + 1 from past),")
+# Unlike ``_PUT``, this leaves two of the indexes alone.
+_UPDATE: Final = """
+update past set heard_at = ?, ended_at = ?, hostname = ?, circuit_id = ?, remote_id = ?, node = ? where rowid = ?
+"""
+_JOURNAL: Final = f"select {COLUMNS} from past where rowid < 0 and {IS_VALID} order by rowid desc"
+_PERIODS: Final = f"select rowid, {COLUMNS} from past where address = ? and +rowid > 0 and {IS_VALID}"
+_PERIODS_SINCE: Final = f"{_PERIODS} and (ended_at is null or ended_at >= ?)"
+_SAME_PERIOD: Final = f"{_PERIODS} and began_at between ?2 - {_SAME_EVENT_S} and ?2 + {_SAME_EVENT_S}"
+_MAY_RUN: Final = """
+select 1 from past where address = ?1 and +mac = ?2 and (ended_at is null or ended_at > max(heard_at, ?3))
+"""
+_EXISTS: Final = f"select 1 from past indexed by past_of_address where ({COLUMNS}) = (?, ?, ?, ?, ?, ?, ?, ?, ?)"
+_IS_IN_JOURNAL: Final = f"""
+select 1 from past where address = ? and +rowid < 0 and +mac = ? and abs(began_at - ?) < {_SAME_EVENT_S}
+    and abs(heard_at - ?) < {_SAME_EVENT_S} and abs(ended_at - ?) < {_SAME_EVENT_S} and (ended_at = heard_at) = ?
+"""
+_SHIFT: Final = "update past set began_at = began_at + ?1, heard_at = heard_at + ?1, ended_at = ended_at + ?1"
+# A row's lease: for DHCPv6, the slot alone has to do.
+_ITS_LEASE: Final = f"""
+from lease where lease.address = past.address and state in ('leased', 'kept')
+    and (substr(chaddr, 1, 6) = past.mac or past.address >= {FIRST_SLOT})
+"""
+# Delete the periods that ended before ?1, or all of them if ?1 is beyond LATEST. A period that would never end goes
+# unless its lease still runs.
+_PRUNE: Final = f"""
+delete from past where heard_at < ?1 and (
+    ended_at < ?1 or ?1 > {LATEST}
+    or (ended_at is null or ended_at > heard_at + {_YEAR_S}) and not exists (select 1 {_ITS_LEASE})
+)
+"""
+# An address that a host has registered has no row of a lease, so its period stays open.
+END_OPEN_PERIODS: Final = f"""
+update past set ended_at = max(heard_at, coalesce((select max(expires_at, held_until) {_ITS_LEASE}), 0))
+where ended_at is null and (address < {FIRST_SLOT} or address in (select address from lease))
+"""
+
+
+class HistoryWriter:
+    """Changes the lease history of the store at ``path``, within the caller's transaction."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._journal_until = max(CORRECTED_WITHIN_S, boot_time() + COPIED_WITHIN_S)
+
+    def write(self, db: sqlite3.Connection, changes: list[SavePast], to_wall: float) -> None:
+        """Record entries and prune old periods. Adding ``to_wall`` to a time since boot gives the Unix time."""
+        (length,) = db.execute("select coalesce(-min(rowid), 0) from past").fetchone()
+        if length >= MAX_JOURNAL:
+            self._journal_until = 0.0
+        has_journal = boot_time() < self._journal_until
+        if length > 0 and not has_journal:
+            self.settle(db)
+        final = []
+        for past in filter(None, (change.past for change in changes)):
+            row = _row_of(past, to_wall if past.is_since_boot else 0.0)
+            if not has_journal or not (past.is_since_boot or past.began_at):
+                final.append(row)
+            elif not past.is_since_boot:  # a peer's period; the journal may show that it continues no earlier one
+                _rewrite(db, db.execute(_SAME_PERIOD, (row.address, row.began_at)), [row])
+            elif _is_news(db, row, is_copy=past.began_at is not None):
+                db.execute(_APPEND, _values(row))
+        _merge(db, final)
+        for kept_since in (change.kept_since for change in changes if change.past is None):
+            if db.execute("select 1 from past where rowid < 0 and +heard_at < ?", (kept_since,)).fetchone():
+                self.settle(db)  # or an end mark could go before its period
+            db.execute(_PRUNE, (kept_since,))
+
+    def follow_step(self, db: sqlite3.Connection, step_s: float) -> None:
+        """Correct this boot's entries after the wall clock was set."""
+        if boot_time() < CORRECTED_WITHIN_S and not disk_space.is_full(self._path):
+            db.execute(f"{_SHIFT} where rowid < 0", (step_s,))
+
+    def settle(self, db: sqlite3.Connection) -> None:
+        """Join the journal with the periods. On a full disk, so large a change would make the leases' commit fail."""
+        if not disk_space.is_full(self._path):
+            rows = db.execute(_JOURNAL).fetchall()
+            db.execute("delete from past where rowid < 0")
+            _merge(db, (HistoryRow(*fields) for fields in rows))
+
+
+def _row_of(past: StoredPast, to_wall: float) -> HistoryRow:
+    at = past.at + to_wall
+    if past.began_at is None and past.until is not None and past.until <= past.at:
+        return end_mark(past.address, past.mac, at, is_exact=past.until == past.at)
+    began_at = at if past.began_at is None else past.began_at + to_wall
+    details = past.hostname, past.circuit_id, past.remote_id, past.node
+    return HistoryRow(past.address, past.mac, began_at, at, shifted(past.until, to_wall), *details)
+
+
+def _is_news(db: sqlite3.Connection, row: HistoryRow, *, is_copy: bool) -> bool:
+    """Return whether a row is worth a place in the journal. Peers would else copy the same rows back and forth."""
+    if is_copy:
+        return not db.execute(_IS_IN_JOURNAL, (*_values(row)[:5], row.is_closed)).fetchone()
+    if row.is_end_mark:
+        return bool(db.execute(_MAY_RUN, (row.address, row.mac, row.began_at)).fetchone())
+    return not db.execute(_EXISTS, _values(row)).fetchone()  # a lease is stored again once a replica has it
+
+
+def _merge(db: sqlite3.Connection, rows: Iterable[HistoryRow]) -> None:
+    """Join rows with the stored periods that they can change."""
+    by_address: dict[Address, list[HistoryRow]] = {}
+    for row in rows:
+        by_address.setdefault(row.address, []).append(row)
+    for address, new in by_address.items():
+        since = int(min(row.began_at for row in new))
+        _rewrite(db, db.execute(_PERIODS_SINCE, (address, since)), new)
+
+
+def _rewrite(db: sqlite3.Connection, selected: sqlite3.Cursor, new: list[HistoryRow]) -> None:
+    """Join rows with some stored periods. Those keep their rowid if they can, since a peer may be copying by offset."""
+    stored = {rowid: HistoryRow(*fields) for rowid, *fields in selected}
+    periods = dict.fromkeys(reversed(combined([*stored.values(), *new])))
+    outdated = []
+    for rowid, row in stored.items():
+        if row in periods:
+            del periods[row]
+        else:
+            outdated.append(rowid)
+    for rowid, period in zip_longest(outdated, periods):
+        if period is None:
+            db.execute("delete from past where rowid = ?", (rowid,))
+        elif rowid is None:
+            db.execute(_INSERT, _values(period))
+        elif (period.mac, period.began_at) == (stored[rowid].mac, stored[rowid].began_at):
+            db.execute(_UPDATE, (*_values(period)[3:], rowid))
+        else:
+            db.execute(_PUT, (rowid, *_values(period)))

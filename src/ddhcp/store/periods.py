@@ -1,0 +1,125 @@
+"""Join what is known about leases into *periods*, in each of which one device held one address without a break.
+
+The same rules apply to a new entry in the store, to a copy from a peer, and to the answers of several nodes. In a row,
+``heard_at`` is the last recorded sign of the device, and ``ended_at`` tells four cases apart:
+
+* later than ``heard_at``: the lease ends then *at the latest*. Not every renewal is recorded, so this allows for some.
+* equal to ``heard_at``: the period is *closed*, since its end is known exactly.
+* None: the period is *open*. Versions before 0.14 wrote that for a running lease.
+* earlier than ``began_at``: the row is an *end mark*, and no period. The device's lease was over at ``began_at``.
+
+In a row of DHCPv6, the address is a *slot*, the number that stands for an IPv6 address or prefix. In place of the MAC
+address there is a *holder key*, which also has the DUID (:mod:`ddhcp.core.ipv6.holder`).
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from operator import attrgetter
+
+from ..primitives.identifiers import Address
+
+
+@dataclass(slots=True, frozen=True)
+class HistoryRow:
+    """A row of the lease history, in Unix time.
+
+    ``node``: the name of the node that served the device, empty for the one that recorded the row.
+    ``is_first_hand``: the named node has reported the row itself.
+    """
+
+    address: Address
+    mac: bytes
+    began_at: float
+    heard_at: float
+    ended_at: float | None
+    hostname: bytes = b""
+    circuit_id: bytes = b""
+    remote_id: bytes = b""
+    node: bytes = b""
+    is_first_hand: bool = False
+
+    @property
+    def until(self) -> float:
+        """The end; infinity for an open period."""
+        return math.inf if self.ended_at is None else self.ended_at
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether the end is exact."""
+        return self.ended_at == self.heard_at
+
+    @property
+    def is_end_mark(self) -> bool:
+        """Whether the row only ends a period."""
+        return self.until < self.began_at
+
+    def with_times(self, convert: Callable[[float], float]) -> HistoryRow:
+        """Return the row with all its times converted."""
+        ended_at = None if self.ended_at is None else convert(self.ended_at)
+        return replace(self, began_at=convert(self.began_at), heard_at=convert(self.heard_at), ended_at=ended_at)
+
+
+def end_mark(address: Address, mac: bytes, at: float, *, is_exact: bool) -> HistoryRow:
+    """Return the row that says that a device's lease has ended at a time, or else by that time."""
+    return HistoryRow(address, mac, at, at - 1 if is_exact else at, at - 1)
+
+
+def combined(rows: Iterable[HistoryRow]) -> list[HistoryRow]:
+    """Return the periods that the rows describe, newest first."""
+    over: list[HistoryRow] = []
+    latest: dict[Address, list[HistoryRow]] = {}  # the periods that a further row can still change
+    for row in sorted(rows, key=attrgetter("began_at")):
+        changed = []
+        is_new = not row.is_end_mark
+        for period in latest.get(row.address, ()):
+            if is_new and _continues(period, row):
+                changed.append(_joined(period, row))
+                is_new = False
+            elif period.until < int(row.began_at):
+                over.append(period)
+            else:
+                changed.append(_ended_by(period, row))
+        latest[row.address] = [*changed, row] if is_new else changed
+    over += [period for periods in latest.values() for period in periods]
+    return sorted(over, key=attrgetter("began_at"), reverse=True)
+
+
+def _continues(first: HistoryRow, second: HistoryRow) -> bool:
+    """Return whether ``second``, which began no earlier than ``first``, belongs to the same period."""
+    ports = [(row.circuit_id, row.remote_id) for row in (first, second)]
+    has_moved = all(map(any, ports)) and ports[0] != ports[1]  # both rows name a switch port, and the ports differ
+    if first.mac != second.mac or has_moved:
+        return False
+    # Peers report whole seconds. A device that releases its lease may get a new one within the same second.
+    return int(second.began_at) + 1 <= first.until or second.until < int(first.until) + 1
+
+
+def _joined(first: HistoryRow, second: HistoryRow) -> HistoryRow:
+    """Join two overlapping rows. The one that has heard of the device last knows best when its lease ends."""
+    older, newer = sorted((first, second), key=lambda row: (int(row.heard_at), row.is_closed, row.heard_at, row.until))
+    source = max(first, second, key=_authority)
+    return replace(
+        newer, began_at=first.began_at, hostname=newer.hostname or older.hostname,
+        circuit_id=newer.circuit_id or older.circuit_id, remote_id=newer.remote_id or older.remote_id,
+        node=source.node, is_first_hand=source.is_first_hand,
+    )  # fmt: skip
+
+
+def _authority(row: HistoryRow) -> tuple[bool, int, bytes]:
+    """Rank the reports of who has served a device, in the same way whichever node is asked."""
+    return row.is_first_hand or not row.node, int(row.heard_at), row.node
+
+
+def _ended_by(period: HistoryRow, row: HistoryRow) -> HistoryRow:
+    """End a running period at its end mark, at the device's move to another port, or when another device follows."""
+    at = row.began_at
+    is_same_device = row.mac == period.mac
+    if not period.heard_at <= at < period.until or (row.is_end_mark and not is_same_device):
+        return period
+    if is_same_device and (row.is_closed or not row.is_end_mark):
+        return replace(period, heard_at=at, ended_at=at)
+    is_unbounded = period.ended_at is None and not is_same_device  # the lease may have ended long before
+    return replace(period, ended_at=period.heard_at if is_unbounded else at)

@@ -1,0 +1,117 @@
+"""The rules that join rows of the lease history, and the journal that holds new entries back."""
+
+from __future__ import annotations
+
+import math
+import sqlite3
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+
+from ddhcp.core.effects import SavePast
+from ddhcp.core.records import StoredPast
+from ddhcp.store import disk_space
+from ddhcp.store.database import SqliteStore
+from ddhcp.store.history import PRESENT, HistoryQuery, read_periods
+from ddhcp.store.periods import HistoryRow, combined, end_mark
+from support.history_lan import DAY_S, replace_clocks
+from support.stores import committed, load_store
+
+BOOTED_AT = 1_800_000_000
+PHONE, LAPTOP = b"phone.", b"laptop"
+
+
+def times(rows):
+    return [(row.began_at, row.ended_at) for row in reversed(rows)]
+
+
+@pytest.mark.parametrize(
+    ("rows", "expected"),
+    [
+        ([(0, 10.2, 10.2), (10, 10, 99)], [(0, 10.2), (10, 99)]),
+        ([(10, 10, 10), (10.2, 10.9, 10.9)], [(10, 10.9)]),
+        ([(0, 10.2, 99), (0, 10, 10)], [(0, 10)]),
+        ([(0, 0, 999), (10, 10, 99)], [(0, 99)]),
+    ],
+    ids=["a new lease in the second of a release", "one short period", "a peer's release", "a shortened lease"],
+)
+def test_rows_in_whole_seconds_join_those_with_fractions(rows, expected):
+    assert times(combined(HistoryRow(1, PHONE, *each) for each in rows)) == expected
+
+
+def test_an_end_mark_leaves_another_devices_period_alone():
+    assert times(combined([HistoryRow(1, PHONE, 0, 0, 99), end_mark(1, LAPTOP, 50, is_exact=True)])) == [(0, 99)]
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = SimpleNamespace(uptime_s=1000, booted_at=BOOTED_AT)
+    replace_clocks(monkeypatch, lambda: clock.booted_at + clock.uptime_s, lambda: clock.uptime_s)
+    return clock
+
+
+@pytest.fixture
+def store(tmp_path, clock):
+    with closing(SqliteStore(tmp_path / "store")) as made:
+        yield made
+
+
+def entry(at, until, mac=PHONE, began_at=None):
+    return SavePast(StoredPast(1, mac, at, until, began_at=began_at, is_since_boot=True), 0.0)
+
+
+def copy(began_at, heard_at, ended_at):
+    return SavePast(StoredPast(1, PHONE, BOOTED_AT + heard_at, BOOTED_AT + ended_at, began_at=BOOTED_AT + began_at), 0)
+
+
+def periods(store, subject=1):
+    return times([row.with_times(lambda at: at - BOOTED_AT) for row in read_periods(store.path, HistoryQuery(subject))])
+
+
+def journal_length(store):
+    with closing(sqlite3.connect(store.path)) as db:
+        return db.execute("select count(*) from past where rowid < 0").fetchone()[0]
+
+
+def test_the_journal_takes_neither_a_second_copy_nor_the_end_of_nothing(store):
+    store.commit([entry(10, 99), entry(10, 99), entry(11, 100, began_at=11), entry(50, -math.inf, LAPTOP)])
+    assert journal_length(store) == 1
+
+
+def test_a_devices_period_ends_where_the_journal_has_the_next_device(store):
+    store.commit([copy(0, 0, 900), entry(500, 2000, LAPTOP)])
+    assert periods(store, PHONE) == [(0, 500)]
+
+
+def test_a_copied_period_does_not_bridge_an_end_in_the_journal(store):
+    store.commit([copy(0, 0, 900), entry(100, 100)])
+    store.commit([copy(500, 600, 990)])
+    assert periods(store) == [(0, 100), (500, 990)]
+
+
+def test_a_peer_gets_the_periods_and_then_the_journal_in_the_order_of_time(store):
+    store.commit([entry(500, 990), entry(600, 600), entry(100, 200, began_at=100), copy(0, 0, 50)])
+    rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
+    assert [row.began_at for row in rows] == [BOOTED_AT, *(PRESENT - 1000 * age_s for age_s in (900, 500, 400))]
+
+
+def test_a_short_retention_time_does_not_revive_a_released_lease(store):
+    store.commit([entry(10, 9000), entry(100, 100)])
+    store.commit([SavePast(None, BOOTED_AT + 200)])
+    assert periods(store) == []
+
+
+def test_on_a_full_disk_the_journal_is_neither_moved_nor_settled(store, clock, monkeypatch):
+    store.commit([entry(10, 99)])
+    monkeypatch.setattr(disk_space, "is_full", lambda path: True)
+    clock.booted_at += 500
+    store.commit([])
+    clock.uptime_s = 2 * DAY_S
+    store.commit([SavePast(None, 0)])
+    assert (periods(store), journal_length(store)) == ([(10, 99)], 1)
+
+
+def test_an_entry_from_the_future_does_not_hide_when_the_node_stopped(tmp_path, clock):
+    committed(tmp_path / "store", copy(0, 5, 5), copy(2**30, 2**30, 2**31))
+    assert load_store(tmp_path / "store").history_until == BOOTED_AT + 5

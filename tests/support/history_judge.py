@@ -1,0 +1,130 @@
+"""Judges the answers of a lease history by the promises in docs/explanation/how-it-works.md.
+
+The judge knows what the devices were told, by whom, and when each server ran. It never looks into a server.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from collections import defaultdict
+from dataclasses import dataclass
+from operator import attrgetter
+
+MARGIN_S = 3600  # for which a device may be named after the end of its lease
+TOGETHER_S = 120  # for which two servers must run for one to learn what the other knows
+PROMPT_S = 300  # after its start, by when a server must meet its partner to learn of the ends that it has missed
+ROUNDING_S = 3  # the answers have whole seconds, and so have the messages between servers
+
+
+@dataclass
+class Run:
+    """A time in which the daemon of ``server`` ran. A replacement is another server."""
+
+    server: object
+    began_at: float
+    ended_at: float = math.inf
+
+
+@dataclass
+class Holding:
+    """A time in which a device used an address without a break."""
+
+    ends_at: float
+
+
+@dataclass
+class Message:
+    """An ACK of ``server`` for a lease ``until`` some time, or a RELEASE to that server, which has no ``holding``."""
+
+    mac: str
+    server: object
+    at: float
+    until: float
+    holding: Holding | None
+
+
+class Judge:
+    def __init__(self):
+        self.runs = []
+        self.messages = defaultdict(list)  # by address, in the order of time
+
+    def check(self, server, now, periods, *, address=None, mac=None, at=None):
+        """Assert that ``periods`` are a true answer to a query of an address or a device, and perhaps of a moment."""
+        first, last = (-math.inf, now) if at is None else (at, at)
+        for each in self.messages if address is None else [address]:
+            messages = self.messages[each]
+            for device in {message.mac for message in messages} if mac is None else [mac]:
+                own = [period for period in periods if (period["address"], period["mac"]) == (each, device)]
+                named = [(period["began_at"], period["ended_at"] or now) for period in own]
+                acks = [message for message in messages if message.mac == device and message.holding]
+                case = f"{each} and {device} at {now:.0f}: {own}"
+                for period in own:
+                    is_end = period["heard_at"] == period["ended_at"]
+                    for renewed_at in [period["began_at"]] + [period["heard_at"]] * (not is_end):
+                        assert any(abs(ack.at - renewed_at) <= ROUNDING_S for ack in acks), (
+                            f"no ACK was sent at {renewed_at}; {case}"
+                        )
+                until = math.inf
+                for ack in reversed(acks):
+                    until = min(until, ack.until)  # an ACK replaces the last one
+                    start = max(first, ack.at + ROUNDING_S)
+                    end = min(last, min(until, ack.holding.ends_at, now) - ROUNDING_S)
+                    if start <= end and self._must_know(server, ack, now):
+                        assert _covers(named, start, end), f"a running lease is missing: {ack}; {case}"
+                allowed = [(ack.at - ROUNDING_S, self._named_until(server, ack, messages, now)) for ack in acks]
+                for start, end in named:
+                    assert _covers(allowed, max(first, start), min(last, end)), f"named without a lease; {case}"
+        for period in periods:
+            assert any(each.mac == period["mac"] for each in self.messages[period["address"]]), f"invented: {period}"
+
+    def _named_until(self, server, ack, messages, now):
+        """Return until when a server may name a device because of one ACK."""
+        until = ack.until + MARGIN_S
+        for later in messages[bisect_right(messages, ack.at, key=attrgetter("at")) :]:
+            if later.at >= until:
+                break
+            is_same_device = later.mac == ack.mac
+            sooner = later.at + MARGIN_S * is_same_device
+            if sooner >= until or not self._must_know(server, later, now, within_s=PROMPT_S):
+                continue
+            if not is_same_device or not self._may_be_bridged(later, messages, until, now):
+                until = sooner
+        return until + ROUNDING_S
+
+    def _may_be_bridged(self, missed, messages, until, now):
+        """Whether a server has missed a message for good, and then seen the device again before its former end.
+
+        That server takes the two leases for one, and its answers are part of its partner's.
+        """
+        earlier = {run.server for run in self.runs if run.began_at < missed.at}
+        return any(
+            run.server in earlier
+            and not self._must_know(run.server, missed, now, within_s=PROMPT_S)
+            and any(each.mac == missed.mac and run.began_at <= each.at < min(run.ended_at, until) for each in messages)
+            for run in self.runs
+            if run.began_at > missed.at
+        )
+
+    def _must_know(self, server, message, now, within_s=math.inf):
+        """Whether a server took part in a message, or ran beside one that knew of it, then or when it next started."""
+        if message.server == server:
+            return True
+        run = next((x for x in self.runs if x.server == server and x.ended_at > message.at + TOGETHER_S), None)
+        for other in self.runs if run else ():
+            met_at = max(message.at, run.began_at, other.began_at)
+            has_met = other.server != server and met_at + TOGETHER_S < min(now, run.ended_at, other.ended_at)
+            is_in_time = met_at <= max(message.at, run.began_at + within_s)
+            if has_met and is_in_time and self._must_know(other.server, message, met_at, within_s):
+                return True
+        return False
+
+
+def _covers(spans, start, end):
+    """Whether the spans leave no gap from ``start`` to ``end``."""
+    for first, last in sorted(spans):
+        if first <= start <= last:
+            if last >= end:
+                return True
+            start = last
+    return False
