@@ -160,6 +160,7 @@ class FakeDisk(MemoryStore):
 
     def __init__(self) -> None:
         self.is_full = False
+        self.history_loss = None
         self.is_new = False
         self.may_write = threading.Event()
         self.may_write.set()

@@ -52,6 +52,7 @@ class EffectRunner(Outbox):
     * ``listeners`` see every hook call, even without a hook command.
     * ``on_memo`` receives the management messages ("memos") of peers.
     * ``on_rows`` may add to a batch of store rows, and ``row_listeners`` see each row, even without a store.
+    * ``on_history_loss`` is told what a damaged store has cost the lease history.
     * ``handling`` measures the time to process a DHCP message, without the commit.
     * ``store_error`` says why new leases cannot be stored, or is None. ``slowness``: why answers are late, or None.
     """
@@ -82,6 +83,7 @@ class EffectRunner(Outbox):
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
         self.on_rows: Callable[[list[f.StoreEffect]], None] = lambda rows: None
+        self.on_history_loss: Callable[[str], None] = lambda loss: None
         self.row_listeners: list[Callable[[f.StoreEffect], None]] = []
         self.has_stopped = False
         self.store_error: str | None = None
@@ -159,6 +161,8 @@ class EffectRunner(Outbox):
     def on_committed(self, now: float) -> None:
         """Handle finished database commits: send the replies that waited, or drop them if the commit failed."""
         for batch in self._committer.take_done():
+            if batch.history_loss is not None:
+                self.on_history_loss(batch.history_loss)
             if batch.error is not None:
                 datagrams, event = self.failed(batch.waiting)
                 self._on_failed(batch.error, datagrams, now)

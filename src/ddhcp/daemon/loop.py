@@ -120,6 +120,8 @@ class Loop:
         self._parts.stored = StoreContents()  # so that the contents are freed when this method returns
         if stored.set_aside is not None:
             self._log.write(logging.ERROR, "store-corrupt", {"set_aside": stored.set_aside})
+        if stored.history_loss is not None:
+            self._parts.on_history_loss(stored.history_loss)
         if stored.skipped:
             self._log.write(logging.WARNING, "store-rows-skipped", {"rows": stored.skipped})
         self._parts.cluster.rotation.resume(self._parts.store.path)

@@ -189,6 +189,7 @@ class Parts:
         self.effect_runner.listeners.append(self.recorder.on_hook)
         self.registered = RegisteredAddresses(node, store.path, self.recorder.record, tasks.run)
         self.effect_runner.on_rows = self.recorder.on_rows
+        self.effect_runner.on_history_loss = self.on_history_loss
         self.cluster.shares_leases = shares_clients
         self._addresses = OwnAddresses(lambda: self.links.client_names)
         self.cluster.evidence.addresses = self._addresses.of_machine
@@ -263,6 +264,11 @@ class Parts:
         self.timed.survey_soon()  # the message may change a part's deadline
         if not self.name_exchange.receive(memo, now) and not self._groups.receive(memo, now):
             self.cluster.receive(memo, now)
+
+    def on_history_loss(self, loss: str) -> None:
+        """Report what a damaged store has cost the lease history, and copy the peers' histories again."""
+        self.log.write(logging.ERROR, "history-damaged", {"lost": loss})
+        self._history.backfill.start_over()
 
     def stop(self, reason: str, now: float) -> None:
         """Begin a graceful shutdown and log ``reason``."""

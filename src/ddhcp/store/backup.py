@@ -22,6 +22,7 @@ from ..core.state.lease import LEASED, SELF
 from ..core.state.ledger_encoding import read_ledger, write_ledger
 from ..system.clock import boot_time
 from .database import SqliteStore
+from .rescue import rescue
 
 
 def copy_database(source: Path, target: Path) -> None:
@@ -34,9 +35,10 @@ def copy_database(source: Path, target: Path) -> None:
             # This query fails on a locked database, whereas ``backup`` would wait for ever.
             original.execute("pragma user_version")
             original.backup(copy)
-            if copy.execute("pragma quick_check(1)").fetchone() != ("ok",):
-                raise sqlite3.DatabaseError("the integrity check failed")
-    except sqlite3.Error as error:
+            is_intact = copy.execute("pragma quick_check(1)").fetchone() == ("ok",)
+        if not is_intact and rescue(target) is None:
+            raise sqlite3.DatabaseError("the integrity check failed")
+    except (sqlite3.Error, OSError) as error:
         raise StartError(f"cannot copy {source} to {target.parent}: {error}; check both disks") from None
 
 

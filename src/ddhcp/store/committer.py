@@ -32,18 +32,21 @@ class Batch:
 
     A completed batch includes the rows of earlier failed ones. ``error``: why the commit failed; ``waiting`` must then
     be dropped. ``is_recreated``: the store was recreated, so all earlier rows must be saved again.
+    ``history_loss``: what damage has cost the lease history, if the commit has met any.
     """
 
     rows: dict[Key, StoreEffect]
     waiting: list[Effect]
     error: str | None
     is_recreated: bool
+    history_loss: str | None
 
     def __init__(self) -> None:
         self.rows = {}
         self.waiting = []
         self.error = None
         self.is_recreated = False
+        self.history_loss = None
 
 
 class Committer:
@@ -165,6 +168,7 @@ class Committer:
         self.is_full = result.is_full
         batch.error = result.error
         batch.is_recreated = result.is_recreated
+        batch.history_loss = result.history_loss
         self._unwritten = {} if batch.error is None else batch.rows
         if batch.error is None and batch.rows:
             self.durations.observe(result.seconds)

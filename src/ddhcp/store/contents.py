@@ -105,7 +105,7 @@ class StoreContents:
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
     ``was_deleted``: only the files beside the store were left. ``has_history``: the lease history is not empty.
-    ``history_until``: the Unix time of its last entry.
+    ``history_until``: the Unix time of its last entry. ``history_loss``: what damage has cost it, if there was any.
     """
 
     blocks: list[StoredBlock] = field(default_factory=list)
@@ -117,6 +117,7 @@ class StoreContents:
     node: StoredNode | None = None
     has_history: bool = False
     history_until: float = 0.0
+    history_loss: str | None = None
     skipped: int = 0
     set_aside: Path | None = None
     was_deleted: bool = False

@@ -30,6 +30,7 @@ from .contents import StoreContents, read_clock, read_contents
 from .history_writer import END_OPEN_PERIODS, HistoryWriter
 from .lease_rows import insert_leases
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
+from .rescue import rescue
 from .schema import APPLICATION_ID, MIGRATIONS, WIDE_SLOTS_SINCE
 from .wide_slots import widen_slots
 
@@ -108,9 +109,10 @@ class _CorruptError(Exception):
 class SqliteStore:
     """An exclusively locked database file. Raises :class:`StartError` if it is unusable.
 
-    A corrupt file is renamed, never deleted, and replaced by an empty one. After a failed commit the file is reopened,
-    to find a remounted disk. ``pool``: the configured pool with its slots; by default the one recorded in the file.
-    ``is_full``: the space that is left suffices only for renewals, so the lease history is not written.
+    A corrupt file is renamed, never deleted. Its replacement is empty, unless only the lease history was damaged.
+    After a failed commit the file is reopened, to find a remounted disk. ``pool``: the configured pool with its slots;
+    by default the one recorded in the file. ``is_full``: the space that is left suffices only for renewals, so the
+    lease history is not written. ``history_loss``: what damage has cost the history; the caller resets it.
     """
 
     is_durable = True
@@ -134,6 +136,7 @@ class SqliteStore:
     def _set_up(self, path: Path, pool: PoolRow | None, wall_minus_boot: float, *, is_clock_saved: bool) -> None:
         self.path: Path = path
         self.is_full = False
+        self.history_loss: str | None = None
         self._rows_until_check = 0  # of the free pages
         self._pool = pool
         self._db: sqlite3.Connection | None = None
@@ -233,9 +236,11 @@ class SqliteStore:
         except BaseException as error:
             self._wall_minus_boot, self._is_clock_saved = clock  # any adjustment of the timestamps is rolled back too
             self.disconnect()  # rolls back
-            if isinstance(error, _CorruptError):
+            if not isinstance(error, _CorruptError):
+                raise
+            if self.history_loss is not None or not self._rescue():
                 raise OSError(f"{error}; the file is now {self._rename_corrupt_file()}") from None
-            raise
+            self._attempt(changes)
 
     def close(self) -> None:
         """Close the database file and release the lock."""
@@ -271,22 +276,27 @@ class SqliteStore:
         # The files beside an empty database reveal that it once had contents.
         is_empty = not (path.exists() and path.stat().st_size)
         was_deleted = is_empty and stored_files.CONFIG.beside(path).exists()
+        written_at = self._written_at()  # before a rescue, whose new file has the time of this boot's clock
         try:
-            self._open_and_read(pool)
-            is_emptied = self._contents.node is None and stored_files.PARTNER.beside(path).exists()
-            self._contents.was_deleted = was_deleted or is_emptied
+            self._open_and_read(pool, written_at)
         except _CorruptError as error:
-            if not was_used_before:  # the path may name some other file by mistake, which must not be moved
+            if self._rescue():
+                self._open_and_read(pool, written_at)
+                self._contents.history_loss = self.history_loss
+            elif was_used_before:
+                set_aside = self._rename_corrupt_file()
+                self._open_and_read(pool, None)
+                self._contents.set_aside = set_aside
+                return
+            else:  # the path may name some other file by mistake, which must not be moved
                 raise StartError(
                     f"store {path} is not a database ({error}); name a new file with --store PATH"
                 ) from None
-            set_aside = self._rename_corrupt_file()
-            self._open_and_read(pool)
-            self._contents.set_aside = set_aside
+        is_emptied = self._contents.node is None and stored_files.PARTNER.beside(path).exists()
+        self._contents.was_deleted = was_deleted or is_emptied
 
-    def _open_and_read(self, pool: Pool | None) -> None:
+    def _open_and_read(self, pool: Pool | None, written_at: float | None) -> None:
         """Open and check the database, adapt it to ``pool``, and read its contents."""
-        written_at = self._written_at()
         with _detect_corruption():
             self._connect(pool)
             db = self._connection()
@@ -386,14 +396,25 @@ class SqliteStore:
             disk_space.reuse_spares(self.path)  # on a full disk, a reader could not create the log's index
             self._db = None
 
-    def _rename_corrupt_file(self) -> Path:
+    def _rescue(self) -> bool:
+        """Replace a corrupt file by a copy of what is intact. Returns False if more than the history is damaged."""
         self.disconnect()
+        self.history_loss = rescue(self.path, self._aside())
+        return self.history_loss is not None
+
+    def _aside(self) -> Path:
+        """Return an unused name for a corrupt file."""
         stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         aside = self.path.with_name(f"{self.path.name}.corrupt-{stamp}")
         count = 1
         while aside.exists():
             count += 1
             aside = self.path.with_name(f"{self.path.name}.corrupt-{stamp}-{count}")
+        return aside
+
+    def _rename_corrupt_file(self) -> Path:
+        self.disconnect()
+        aside = self._aside()
         self.path.rename(aside)
         for suffix in _SIDE_FILES:
             with contextlib.suppress(FileNotFoundError):

@@ -34,6 +34,7 @@ LOCK = StoredFile(".lock", is_durable=False, backup=None)  # held by the daemon
 NAMES = StoredFile(".names", is_durable=False, backup="bytes")  # when each client first used its name
 PARTNER = StoredFile(".partner", is_durable=False, backup="bytes")  # shows that even an emptied store had a partner
 REGISTERED = StoredFile(".registered", is_durable=False, backup="bytes")  # IPv6 addresses that clients chose
+RESCUED = StoredFile(".rescued", is_durable=True, backup=None)  # about to replace a damaged store (rescue.py)
 SPARE_LOG = StoredFile(".spare-wal", is_durable=False, backup=None)  # holds space on a full disk (disk_space.py)
 SPARE_INDEX = StoredFile(".spare-shm", is_durable=False, backup=None)  # likewise
 
@@ -50,6 +51,7 @@ ALL = (
     NAMES,
     PARTNER,
     REGISTERED,
+    RESCUED,
     SPARE_LOG,
     SPARE_INDEX,
 )

@@ -41,6 +41,7 @@ class CommitResult(NamedTuple):
 
     ``is_retry``: it held no new batch. ``error``: None on success. ``is_recreated``: the store was recreated.
     ``seconds``: its duration. ``slow_commit_s``: see :class:`Pace`. ``is_full``: there is room only for renewals.
+    ``history_loss``: what damage has cost the lease history, if the commit has met any.
     """
 
     is_retry: bool
@@ -49,6 +50,7 @@ class CommitResult(NamedTuple):
     seconds: float
     slow_commit_s: int = 0
     is_full: bool = False
+    history_loss: str | None = None
 
 
 class WriterExited(OSError):
@@ -196,6 +198,7 @@ class Writable(Protocol):
     """The part of a lease store that its writer process or thread uses."""
 
     is_full: bool
+    history_loss: str | None
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write a batch of lease store changes durably; see :meth:`ddhcp.store.database.Store.commit`."""
@@ -229,7 +232,9 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
         if error is None:
             unwritten = []
         with contextlib.suppress(BrokenPipeError):  # the next receive detects the disconnect
-            sock.send(marshal.dumps((is_retry, error, is_recreated, seconds, pace.slow_commit_s, store.is_full)))
+            result = is_retry, error, is_recreated, seconds, pace.slow_commit_s, store.is_full, store.history_loss
+            sock.send(marshal.dumps(result))
+        store.history_loss = None
     if unwritten:
         _commit(store, unwritten, pace)
     store.disconnect()

@@ -351,6 +351,14 @@ def test_a_returning_node_also_copies_an_older_entry_that_may_stand_for_a_missed
     assert len(read(Path(str(cluster.stores[0].path)), ADDRESS)) == 1
 
 
+def test_a_node_whose_history_was_damaged_copies_it_again(cluster: Recording) -> None:
+    cluster.run_timers(12)
+    cluster.stores[1].commit([seen(100), seen(200, is_end=True)])
+    cluster.queries[0].backfill.start_over()
+    cluster.run_timers(12)
+    assert len(read(Path(str(cluster.stores[0].path)), ADDRESS)) == 1
+
+
 def test_an_ack_for_another_nodes_lease_is_written_once_per_slack_and_ends_with_a_release(cluster: Recording) -> None:
     path, began = Path(str(cluster.stores[0].path)), cluster.time()
     for event, wait_s in (("lease", 0), ("lease", 3000), ("lease", 700), ("lease", 100), ("release", 10)):

@@ -50,6 +50,11 @@ class HistoryBackfill:
         self._check_at = 0.0
         self._now = 0.0  # the time of the latest ``run``, for the callbacks of a transfer
 
+    def start_over(self) -> None:
+        """Copy all that the peers have, since a part of this node's history is lost."""
+        self._stopped_at = 0.0
+        self._peers.clear()
+
     def deadline(self) -> float:
         """Return when :meth:`run` is due to look for peers that have returned; infinity if never."""
         return self._check_at if self._recorder.retention_s and self._cluster.shares_history else math.inf

@@ -423,6 +423,11 @@ EVENTS: tuple[LogEvent, ...] = (
         set_aside="new name of the file",
     ),
     _event(
+        "history-damaged", _E,
+        "The lease history was damaged. The leases and the readable rest were copied to a new file.",
+        "Check the disk.", lost="how much of the history",
+    ),
+    _event(
         "store-elsewhere", _W, "Another lease store of the same interface exists. Its leases are not used.",
         "Stop the daemon, and move that file and those beside it over this store, or remove them if they are outdated.",
         store="the store in use", other="the other store",
