@@ -64,7 +64,6 @@ NOT_RUN = {
     "make test-emulated": "CI runs it beside the tests",
     "DDHCP_COMPILE=simulator pip install --no-deps --target build/simulator .": "compiling takes minutes",
     "make evaluation": f"{TOO_SLOW}tests/sim",
-    "python -m ddhcp.sim.evaluate --only town": f"{TOO_SLOW}tests/sim",
     "make fuzz": f"{TOO_SLOW}tests/fuzz",
     "make mutation": "takes too long: it runs tests once for each mutant",
     "./network-test lifecycle": "it takes two minutes; the mesh tutorial's test runs a shorter measurement",

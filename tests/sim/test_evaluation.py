@@ -4,22 +4,23 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from ddhcp.console.durations import read_seconds
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.setup.first_policy import MESH_LEASE_TIME
 from ddhcp.sim import evaluate
-from ddhcp.sim.evaluation import projection
 from ddhcp.sim.evaluation.central import CentralServer
 from ddhcp.sim.evaluation.document import page
 from ddhcp.sim.evaluation.duplicates import FORGOTTEN_BLOCK, NO_SPLIT, OWNED_BLOCK, UNUSED_BLOCK
 from ddhcp.sim.evaluation.lived_in import service_figures
-from ddhcp.sim.evaluation.measurement import DISKLESS, Grid, Measurement, measure
+from ddhcp.sim.evaluation.measurement import Grid, Measurement, measure
 from ddhcp.sim.evaluation.mesh import KINDS, Mesh, MeshWithDisks, Run
 from ddhcp.sim.evaluation.ordinary_day import OrdinaryDay, day
-from ddhcp.sim.evaluation.readme import END, MARK, fill_readme
+from ddhcp.sim.evaluation.readme import AIR_MARK, END, MARK, fill_air, fill_readme
 from ddhcp.sim.evaluation.scenarios import SCENARIOS
 from ddhcp.sim.evaluation.traffic import Traffic
 
@@ -114,7 +115,7 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
     assert re.search(r"in a /17 \| 0 of 3 .*\n\| the same in a /27 \| 1 of 3 \| 0 of 3 ", readme)
     assert "outdated" not in readme
     assert "medians of 3 runs" in " ".join(readme.split())
-    assert readme.endswith(published.partition(END)[2])
+    assert readme.endswith(published.partition(MARK)[2].partition(END)[2])
 
 
 def test_each_contender_has_its_own_column() -> None:
@@ -136,14 +137,50 @@ def test_each_contender_has_its_own_column() -> None:
     assert "air | 2 / 100 / 300 | 42 / 2,100 / 6,300 | 22 / 1,100 / not measured | 60 / 3,000 / 9,000 |" in text
 
 
-def test_the_run_of_a_town_replaces_the_projection() -> None:
-    results = made_up(lambda *_: {"ordinary air bytes": 77})
-    with_town = page(results, [])
-    without = page([result for result in results if result.scenario != "town"], [])
-    assert "## 1,000 nodes" in with_town
-    assert "on the air | 77 | 77 |" in with_town
-    assert "projection" not in with_town
-    assert "## A projection to 1,000 nodes" in without
+def test_the_sentence_on_air_has_the_ratios_of_the_table() -> None:
+    def air(scenario, run):
+        return {"air bytes": 1000 if run.kind == "classic" else run.nodes + 500 * (scenario == "aged-day")}
+
+    results = made_up(air)
+    sentence = "0.00 / 0.50 with 2 nodes, 0.10 / 0.60 with 100 nodes, 0.30 / 0.80 with 300 nodes."
+    for name in ("README.md", "docs/how-to/sizing.md"):
+        published = (Path(__file__).parents[2] / name).read_text()
+        assert fill_air(published, results).partition(AIR_MARK)[2].partition(END)[0].endswith(sentence)
+    assert "of ddhcpd's | 2 / 100 / 300 | 0.00 / 0.10 / 0.30 | 0.00 / 0.10 |" in page(results, [])
+
+
+def test_the_page_has_the_town_and_every_single_event_for_the_recipe() -> None:
+    text = page(made_up(lambda *_: {"ordinary air bytes": 77, "bytes": 5}), [])
+    assert "## 1,000 nodes" in text
+    assert "on the air | 77 | 77 |" in text
+    assert "| bytes for a reboot | 2 | 5 | 5 | 5 |" in text
+
+
+def test_every_violation_of_a_run_has_a_row(monkeypatch) -> None:
+    def broken(run):
+        Mesh(run).observer.violation("I2", "a lease outlasts its claim")
+        return {}
+
+    monkeypatch.setitem(SCENARIOS, "reboot", broken)
+    results = made_up(lambda *_: {})
+    assert "| none |" in page(results, [])
+    cell = next((scenario, run) for scenario, run in GRID.cells() if scenario == "reboot")
+    stored = Measurement.from_line(measure(cell).as_line())
+    assert stored.run == cell[1]
+    others = [each for each in results if (each.scenario, each.run) != cell]
+    text = page([*others, replace(stored, figures=defaultdict(float))], [])
+    assert "| I2 | reboot | ddhcp with disks, 30 min leases | 1 of 1 | 1 |" in text
+
+
+def test_each_conflict_probe_counts_on_the_air_for_every_other_node() -> None:
+    figures = []
+    for without in ((), (Safeguard.PROBING.value,)):
+        mesh = Mesh(Run("ours", 3, clients=0), without=frozenset(without))
+        mesh.start()
+        figures.append(mesh.take_figures())
+    probing, silent = figures
+    assert probing["probes"] >= 3
+    assert probing["air bytes"] - silent["air bytes"] == probing["probes"] * 42 * 2
 
 
 def test_an_interrupted_evaluation_goes_on_where_it_stopped(tmp_path, capsys) -> None:
@@ -250,13 +287,6 @@ def test_the_contenders_have_the_settings_of_their_deployment() -> None:
     assert found == {("ours", True, 60, "mixed"), ("mixed", False, 300, "mixed"), ("classic", False, 300, "mixed")}
     recipe_s = read_seconds(MESH_LEASE_TIME)
     assert {(run.has_disks, run.setup().lease_s) for run in runs} == {(True, recipe_s), (False, 300)}
-
-
-@pytest.mark.parametrize(("among_40", "among_1000"), [(140, 3020), (20, 20)])
-def test_the_projection_has_a_daily_reboot_of_each_node(among_40: int, among_1000: int) -> None:
-    costs = {10: 50, 40: among_40}
-    results = [Measurement("reboot", Run("ours", nodes), {"multicasts": cost}, 0) for nodes, cost in costs.items()]
-    assert projection.reboots_per_s(results, DISKLESS, "multicasts") * 86400 == pytest.approx(1000 * among_1000)
 
 
 @pytest.mark.slow

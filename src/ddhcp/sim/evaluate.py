@@ -17,10 +17,10 @@ from .. import __version__
 from .evaluation.campaigns import campaign_lines, mixed_lines
 from .evaluation.commit import measured_commit
 from .evaluation.document import page
-from .evaluation.measurement import TOWN, Cell, Grid, Measurement, measure, select
+from .evaluation.measurement import Cell, Grid, Measurement, measure, select
 from .evaluation.mesh import CLIENTS_PER_NODE, KINDS
 from .evaluation.plots import plot_all
-from .evaluation.readme import fill_readme
+from .evaluation.readme import fill_air, fill_readme
 from .evaluation.scenarios import SCENARIOS
 from .memory import LARGE_NODES, use_large_pages
 
@@ -44,7 +44,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     add("--nodes", type=int, default=20, help="the size of the lived-in mesh (default 20)")
     add("--sizes", type=_integers, default=(10, 40), help="sizes for single events (default 10,40)")
     add("--day-sizes", type=_integers, default=(20, 100, 300), help="sizes for an ordinary day (default 20,100,300)")
-    add("--town", type=int, default=1000, help="the size of the town, which runs only with --only town (default 1000)")
+    add("--town", type=int, default=1000, help="the size of the town (default 1000)")
     add("--losses", type=_shares, default=(0.0, 0.1), help="packet loss rates, with commas (default 0,0.1)")
     add("--kinds", type=_kinds, default=tuple(KINDS), help="swarm types: classic, mixed, ours (default all)")
     add("--clients", type=int, default=CLIENTS_PER_NODE, help=f"clients per node (default {CLIENTS_PER_NODE})")
@@ -77,7 +77,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     cells = grid.cells()
     if not options.write_only:
         done = _load(options.results, cells)
-        wanted = options.only or SCENARIOS.keys() - {TOWN}
+        wanted = options.only or SCENARIOS
         missing = [cell for cell in cells if cell[0] in wanted and cell not in done]
         if arguments is None and any(run.nodes >= LARGE_NODES for _, run in missing):
             use_large_pages()
@@ -97,9 +97,8 @@ def _write(results: list[Measurement], campaigns: list[str], docs: Path) -> None
     path = docs / "development/evaluation.md"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(page(results, campaigns))
-    readme = docs.parent / "README.md"
-    if readme.exists():
-        readme.write_text(fill_readme(readme.read_text(), results))
+    for summary in filter(Path.exists, (docs.parent / "README.md", docs / "how-to/sizing.md")):
+        summary.write_text(fill_air(fill_readme(summary.read_text(), results), results))
     plot_all(results, docs / "images")
 
 

@@ -493,6 +493,8 @@ class DdhcpHost(Host):
             else:
                 self.reply6(effect.payload)
         elif isinstance(effect, f.ProbeAddress):
+            for on_probe in self.observer.on_probe:
+                on_probe(self.number, effect)
             mac = self.realm.who_has(self, effect.address)
             if mac is not None:
                 event = e.AddressProbed(effect.link, effect.address, True, mac)  # the address is in use

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from .. import dhcp6
+from ..core.effects import ProbeAddress
 from ..core.ipv6.prefix import lease_text
 from ..dhcp import Message
 from ..dhcp import constants as c
@@ -101,6 +102,7 @@ class Observer:
     The callbacks are ``on_inquire(node, blocks)``, ``on_claims(node, [(block, timeout_s)])``, ``on_ack(node, message,
     granter)`` for a DHCPACK and ``on_lease_ack(node, address, lease_s)`` for a LEASEACK.
     ``on_unicast(node, receiver)`` sees every unicast, and ``on_sent(node, data, receiver or None)`` every datagram.
+    ``on_probe(node, effect)`` sees every conflict probe.
     """
 
     def __init__(self, engine: Engine, setup: Setup, file: Sink | None = None) -> None:
@@ -113,6 +115,7 @@ class Observer:
         self.multicasts = 0  # excluding those of foreign swarms
         self.discovers = 0
         self.on_sent: list[Callable[[int, bytes, bytes | None], None]] = []
+        self.on_probe: list[Callable[[int, ProbeAddress], None]] = []
         self.on_unicast: list[Callable[[int, bytes], None]] = []
         self.on_inquire: list[Callable[[int, list[int]], None]] = []
         self.on_claims: list[Callable[[int, list[tuple[int, int]]], None]] = []

@@ -12,7 +12,7 @@ from ...core import ConfigError
 from ..older_releases import older_release
 from ..phone_models import DEVICES, MIXED
 from .commit import measured_commit
-from .measurement import measure
+from .measurement import Measurement, measure
 from .mesh import KINDS, Run, deployed_block_timeout_s
 from .scenarios import SCENARIOS
 
@@ -54,7 +54,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
             for result in results:
                 print(result.as_line(), flush=True)
             continue
-        columns = {f"{result.run.kind} {result.run.seed}": result.figures for result in results}
+        columns = {f"{result.run.kind} {result.run.seed}": _all_figures(result) for result in results}
         if options.json:
             print(json.dumps({name: columns}))
         else:
@@ -77,6 +77,10 @@ def _run(options: argparse.Namespace, kind: str, seed: int) -> Run:
         older=options.older,
         older_share=options.older_share,
     )
+
+
+def _all_figures(result: Measurement) -> dict[str, float]:
+    return result.figures | {f"violations of {invariant}": count for invariant, count in result.violations.items()}
 
 
 def _print_table(name: str, columns: dict[str, dict[str, float]]) -> None:

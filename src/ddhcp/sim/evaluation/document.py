@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from statistics import median
 
-from . import move, projection
+from . import move
 from .duplicates import NO_SPLIT, OWNED_BLOCK
 from .measurement import (
     CENTRAL,
@@ -27,7 +27,7 @@ from .measurement import (
     select,
     values,
 )
-from .tables import Results, cell, number, runs_with_duplicate, seeds, table, tight_pool, version
+from .tables import Results, air_ratios, cell, number, runs_with_duplicate, seeds, table, tight_pool, version
 
 LISTED_SHARE = 0.03  # of a column's bytes, from which a message type gets its own row
 _Columns = dict[str, list[Measurement]]  # the runs of each column, by its title
@@ -65,10 +65,12 @@ _DAY = (  # scenario, figure, title
     ("aged-day", "bytes", "... in an aged mesh"),
     ("day", "multicasts", "multicasts a second"),
     ("aged-day", "multicasts", "... in an aged mesh"),
+    ("day", "probes", "ARP probes a second"),
 )
 _TOWN = {  # the row title of each figure
     "boot multicasts": "multicasts for the boot and the devices' arrival",
-    "boot bytes": "... bytes",
+    "boot bytes": "... bytes between servers",
+    "boot air bytes": "... bytes on the air",
     "ordinary multicasts": "multicasts a second in the ordinary minutes",
     "ordinary bytes": "... bytes a second between servers",
     "ordinary air bytes": "... bytes a second on the air",
@@ -77,6 +79,7 @@ _TOWN = {  # the row title of each figure
     "duplicates": "addresses given to two devices",
     "renumbered": "address changes of connected devices",
     "long waits": "waits above 10 s",
+    "longest wait": "longest wait, s",
 }
 _EVENTS = (  # scenario, figure, title
     ("renewals", "bytes", "bytes a second while devices only renew"),
@@ -95,7 +98,7 @@ _EVENTS = (  # scenario, figure, title
     ("wave", "renumbered", "... renumbered devices"),
     ("island", "duplicates", "newcomers that get an address in use during a split"),
     ("island", "bytes", "bytes in the five minutes after that split"),
-    ("common-boot", "median wait", "median wait when all nodes boot at once, s"),
+    ("common-boot", "median wait", "median wait when all nodes boot at once with empty stores, s"),
     ("common-boot", "longest wait", "... longest wait, s"),
 )
 _BY_TYPE = {  # the column title of each scenario in the table of bytes by message type
@@ -122,7 +125,8 @@ real daemons.
   ddhcpd then listens for five minutes before it leases.
 * Unless stated, the pool is the power of two nearest to four times the devices and spare leases.
 * Traffic is that between all nodes, in Ethernet frames, with each multicast counted once. *On the air*, a multicast
-  counts once for every other node, and a unicast for three links.
+  counts once for every other node, and a unicast for three links. An ARP probe counts like a multicast,
+  since the guide's mesh floods it. ddhcpd sends none.
 * Cells give the median, and in brackets the worst, if that differs. The main columns of the lived-in mesh have
   {seeds}. All else has the first quarter of these, unless stated.
 
@@ -169,8 +173,8 @@ and announces their blocks. A mesh in daily use is aged; a new one still claims 
 ddhcpd keeps nothing for absent devices, so its figures do not change.
 
 The bytes on the air leave out batman-adv's headers, its repetition of multicasts, and the low rate at which radios
-send those. They also leave out management messages, the devices' own packets, and neighbour discovery: among 110 real
-daemons, one reboot also flooded 107 neighbour solicitations.
+send those. They also leave out management messages, the devices' own packets, and
+[neighbour discovery](../reference/limits.md#large-meshes-on-linux).
 
 {day}
 
@@ -188,10 +192,11 @@ No packet is lost, and the meshes are young. A node that keeps the addresses of 
 several times as much for a reboot.
 
 * A lease: all traffic of the three minutes in which the devices arrive, divided by their number.
-* A reboot or death: what the node sends, and what the others send more than without the event, in 6 or 20 minutes.
-  Periodic messages shift, which adds or removes a few.
-* A wave: all nodes reboot within three minutes, with 5.5 devices each and leases of 60 s. Nine minutes are counted.
-* A split: a quarter of the nodes are cut off in a /17. After 20 minutes, 40 newcomers arrive on both sides.
+* A reboot or death: what the node sends, and what the others send more than without the event, in six minutes or
+  four lease times. Periodic messages shift, which adds or removes a few.
+* A wave: all nodes reboot within three minutes, with 5.5 devices each. Here all leases last 60 s.
+  Nine minutes are counted.
+* A split: a quarter of the nodes are cut off in a /17. After four lease times, 40 newcomers arrive on both sides.
 
 {events}
 
@@ -199,33 +204,28 @@ several times as much for a reboot.
 
 ## Where ddhcp's bytes go
 
-These are means for the smallest mesh without disks or loss. Classic nodes neither replicate leases (SYNC) nor keep a
+These are means for the smallest mesh with disks. Classic nodes neither replicate leases (SYNC) nor keep a
 directory of roaming devices (LOOKUP, LOCATE, FOUND). Each lease has two copies, which are acknowledged. A block's
 first lease costs more, because three nodes form its replica set and compare their records.
 
 {by_type}
 
-{largest}
+## {town_nodes:,} nodes
+
+This is one run in a /{recipe_pool}. The nodes boot within ten minutes, and the devices arrive. Ten minutes of an
+ordinary day follow, and then one more reboot, for which all that the node sends, and gets by unicast, is counted. The
+mesh is new, and so keeps no address for an absent device.
+
+{town}
+
+## Violated invariants
+
+The simulator's checkers watch every run for duplicates (I1), leases beyond a claim (I2), forbidden addresses (I13),
+wrong refusals (I6, I19) and a false status (I21). This table has all that they found, up to 20 for each invariant and
+run. A node that raises an exception, spins or corrupts its tables ends the evaluation.
+
+{violations}
 """
-
-_TOWN_SECTION = """\
-## {nodes:,} nodes
-
-This is one run in a /{pool}. The nodes boot within ten minutes, and the devices arrive. Ten minutes of an ordinary
-day follow, and then one more reboot, for which all that the node sends, and gets by unicast, is counted. The mesh is
-new, and so keeps no address for an absent device.
-
-{table}"""
-
-_PROJECTION_SECTION = """\
-## A projection to 1,000 nodes
-
-No run of that size has finished: its boot alone takes over 50 minutes of CPU time, and 4 GB.
-`python -m ddhcp.sim.evaluate --only town` makes one. Renewals are scaled from the
-largest mesh of the single events. A reboot's cost goes on growing as from the smallest to the largest. New devices,
-roaming and faults are not included.
-
-{table}"""
 
 
 def page(results: Results, campaigns: Sequence[str]) -> str:
@@ -244,7 +244,9 @@ def page(results: Results, campaigns: Sequence[str]) -> str:
         move=_move_table(results),
         events=_events_table(results),
         by_type=_types_table(results),
-        largest=_town_section(results) if select(results, TOWN, RECIPE) else _projection_section(results),
+        town_nodes=max((each.run.nodes for each in select(results, TOWN)), default=0),
+        town=_town_table(results),
+        violations=_violations_table(results),
     )
     return "\n".join([text, *campaigns]).rstrip() + "\n"
 
@@ -304,7 +306,11 @@ def _table_by_size(rows: Sequence[Sequence[str]]) -> str:
 
 
 def _day_table(results: Results) -> str:
-    return _table_by_size([_row_by_size(results, *row) for row in _DAY])
+    ratios = []
+    for scenario, title in (("day", "the air as a multiple of ddhcpd's"), ("aged-day", "... in an aged mesh")):
+        columns = [air_ratios(results, scenario, contender) for contender in (RECIPE, DISKLESS)]
+        ratios.append([title, " / ".join(map(str, columns[0])), *(" / ".join(x.values()) for x in columns), ""])
+    return _table_by_size([*ratios, *(_row_by_size(results, *row) for row in _DAY)])
 
 
 def _events_table(results: Results) -> str:
@@ -315,8 +321,8 @@ def _events_table(results: Results) -> str:
 
 
 def _bytes_by_type(results: Results, scenario: str) -> defaultdict[str, float]:
-    """Return the mean bytes of each message type, for the smallest diskless mesh of ddhcp nodes without loss."""
-    runs = select(results, scenario, DISKLESS, loss=0.0)
+    """Return the mean bytes of each message type, for the smallest mesh of the recipe without loss."""
+    runs = select(results, scenario, RECIPE, loss=0.0)
     runs = select(runs, scenario, nodes=min((result.run.nodes for result in runs), default=0))
     means = defaultdict[str, float](float)
     for result in runs:
@@ -335,20 +341,19 @@ def _types_table(results: Results) -> str:
     return table(["bytes", *_BY_TYPE.values()], [*rows, ["others", *map(number, others)]])
 
 
-def _town_section(results: Results) -> str:
+def _town_table(results: Results) -> str:
     columns = {contender.title: select(results, TOWN, contender) for contender in (RECIPE, CLASSIC)}
     rows = [[title, *(cell(values(runs, figure)) for runs in columns.values())] for figure, title in _TOWN.items()]
-    nodes = select(results, TOWN)[0].run.nodes
-    return _TOWN_SECTION.format(nodes=nodes, pool=RECIPE_PREFIX_LEN, table=table(["", *columns], rows))
+    return table(["", *columns], rows)
 
 
-def _projection_section(results: Results) -> str:
+def _violations_table(results: Results) -> str:
+    """Format a row for each invariant, scenario and contender that has a violation."""
     rows = []
-    for figure in ("multicasts", "bytes"):
-        for contender in (DISKLESS, CLASSIC):
-            if select(results, "reboot", contender):
-                renewals = projection.renewals_per_s(results, contender, figure)
-                reboots = projection.reboots_per_s(results, contender, figure)
-                rows.append([f"{figure}, {contender.title}", *map(number, (renewals, reboots, renewals + reboots))])
-    heading = ["a second", "devices only renew", "each node reboots daily", "together"]
-    return _PROJECTION_SECTION.format(table=table(heading, rows))
+    for invariant, scenario in sorted({(name, each.scenario) for each in results for name in each.violations}):
+        for contender in (*COMPARED, HALF_AND_HALF, CLASSIC_DEFAULT):
+            counts = [each.violations.get(invariant, 0) for each in select(results, scenario, contender)]
+            if any(counts):
+                runs = f"{sum(map(bool, counts))} of {len(counts)}"
+                rows.append([invariant, scenario, contender.title, runs, str(sum(counts))])
+    return table(["invariant", "scenario", "mesh", "runs", "violations"], rows or [["none", "", "", "", ""]])

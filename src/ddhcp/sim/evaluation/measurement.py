@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import json
 import time
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 
 from ...console.durations import read_seconds
 from ...core.config import DEFAULT_BLOCK_TIMEOUT_S
 from ...setup.first_policy import MESH_LEASE_TIME
 from ..memory import uncollected
+from ..observer import Violation
 from ..phone_models import MIXED
 from .mesh import GLUON_BLOCK_TIMEOUT_S, Run
 from .scenarios import SCENARIOS
@@ -60,13 +62,17 @@ COMPARED = (RECIPE, DISKLESS, CLASSIC)
 
 @dataclass(frozen=True)
 class Measurement:
-    """The figures of one run of a scenario, the CPU time that the run took, and the commit that ran."""
+    """The figures of one run of a scenario, the CPU time that the run took, and the commit that ran.
+
+    ``violations``: how often the checkers have found each invariant broken.
+    """
 
     scenario: str
     run: Run
     figures: dict[str, float]
     took_s: float
     commit: str = "unknown"
+    violations: dict[str, int] = field(default_factory=dict)
 
     def as_line(self) -> str:
         """Return the measurement as one line of JSON."""
@@ -158,25 +164,25 @@ class Grid:
         medium = max((nodes for nodes in self.sizes if nodes <= MEDIUM_NODES), default=smallest)
         for nodes in self.sizes:
             yield "life-cycle", self._run(CLASSIC_DEFAULT, seed, nodes)
-            for name in ("life-cycle", "renewals"):
-                yield name, self._run(RECIPE, seed, nodes)
             names = ["life-cycle", "renewals", "reboot"]
             if nodes == smallest:
                 names += ["lease", "lease-b5", "later-lease-b5", "wave", "island"]
             if nodes == medium:
                 names += ["renewals-b5", "death", "common-boot"]
             for name in names:
-                for contender in (DISKLESS, CLASSIC):
+                for contender in COMPARED:
                     yield name, self._run(contender, seed, nodes)
 
 
 def measure(cell: Cell, commit: str = "unknown") -> Measurement:
     """Simulate one run of a named scenario."""
     scenario, run = cell
+    violations: list[Violation] = []
     with uncollected():
         began_at = time.process_time()
-        figures = SCENARIOS[scenario](run)
-    return Measurement(scenario, run, figures, time.process_time() - began_at, commit)
+        figures = SCENARIOS[scenario](replace(run, violations=violations))
+    counts = dict(Counter(each.invariant for each in violations))
+    return Measurement(scenario, run, figures, time.process_time() - began_at, commit, counts)
 
 
 def select(

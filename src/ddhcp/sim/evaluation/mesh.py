@@ -12,10 +12,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from ...core.config import DEFAULT_BLOCK_TIMEOUT_S, DEFAULT_SPARE_LEASES
+from ...core.effects import ProbeAddress
 from ...swarm import Key, KeyRing
 from ..addresses import as_text
 from ..client import Client
 from ..machine import Host
+from ..observer import Violation
 from ..phone import Phone
 from ..phone_models import PLAIN
 from ..setup import Setup
@@ -45,7 +47,8 @@ def deployed_block_timeout_s(kind: str) -> int:
 class Run:
     """What to simulate. ``clients``: per node. ``loss``: of multicasts and unicasts between nodes.
 
-    ``has_disks``: whether ddhcp's nodes keep their stores through a boot. The other fields are those of ``Setup``.
+    ``has_disks``: whether ddhcp's nodes keep their stores through a boot. ``violations``: a list to which the checkers
+    add what they find. The other fields are those of ``Setup``.
     """
 
     kind: str
@@ -62,6 +65,7 @@ class Run:
     block_timeout_s: int = DEFAULT_BLOCK_TIMEOUT_S
     older: str | None = None
     older_share: float = 0.5
+    violations: list[Violation] | None = None
 
     def setup(self) -> Setup:
         """Return the setup. The default pool is the nearest to four times the devices and the nodes' spare leases."""
@@ -97,6 +101,8 @@ class Mesh(Simulation):
     def __init__(self, run: Run, **changes: object) -> None:
         super().__init__(run.setup().replaced(**changes), run.seed, trace=run.trace)
         self.network.unicast_faults.loss = run.loss
+        if run.violations is not None:
+            self.observer.violations = run.violations
         if run.has_key:
             key = Key.derive(b"a simulated mesh's key")
             for host in self.ddhcp_hosts():
@@ -116,6 +122,7 @@ class Mesh(Simulation):
         self._last_address: dict[bytes, int] = {}  # by hardware address
         self._sent: defaultdict[int, Traffic] = defaultdict(Traffic)
         self.observer.on_sent.append(self._count)
+        self.observer.on_probe.append(self._count_probe)
         self.observer.on_inquire.append(self._on_inquire)
 
     # --- what a scenario does ---------------------------------------------------------------------
@@ -248,6 +255,9 @@ class Mesh(Simulation):
         self._sent[node].count(data, is_multicast=receiver is None)
         for dead in self.gone:
             self.unicasts_to_dead += self.hosts[dead].address == receiver
+
+    def _count_probe(self, node: int, probe: ProbeAddress) -> None:
+        self._sent[node].probes += 1
 
     # --- what the devices notice ------------------------------------------------------------------
 

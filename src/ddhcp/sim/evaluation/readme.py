@@ -1,4 +1,4 @@
-"""Summarise the evaluation in the README: the method, and a table of eight rows."""
+"""Summarise the evaluation in the README and the guides: a table of eight rows, and a sentence on air."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from collections.abc import Sequence
 from statistics import median
 
 from .measurement import CENTRAL, CLASSIC, COMPARED, MAX_DISKLESS_NODES, RECIPE_PREFIX_LEN, Contender, select, values
-from .tables import Results, number, runs_with_duplicate, table, tight_pool, version
+from .tables import Results, air_ratios, number, runs_with_duplicate, table, tight_pool, version
 
 MARK = "<!-- measured: mesh -->"
+AIR_MARK = "<!-- measured: air -->"
 END = "<!-- end -->"
 _WIDTH = 120
 
@@ -19,9 +20,20 @@ _METHOD = (
     "`ddhcpd` has the settings of Gluon's package. The central server never fails, but serves nobody beyond a split. "
     "Figures are medians of {runs} runs, and of fewer in the last two rows; lower is better. "
     "*Life cycle packets* are sent while no node comes or goes, and no device asks. "
-    "On the air, a multicast reaches every node, and a unicast crosses three links. "
+    "On the air, a multicast or an ARP probe reaches every node, and a unicast crosses three links. "
     "An aged mesh keeps the addresses of absent devices."
 )
+
+
+def fill_air(text: str, results: Results) -> str:
+    """Replace a page's marked sentence on air, if it has one."""
+    before, _, rest = text.partition(AIR_MARK)
+    if END not in rest:
+        return text
+    aged = air_ratios(results, "aged-day")
+    ratios = [f"{new} / {aged.get(nodes, '?')} with {nodes} nodes" for nodes, new in air_ratios(results, "day").items()]
+    sentence = f"On an ordinary day, a new / aged mesh takes this multiple of ddhcpd's air: {', '.join(ratios)}."
+    return f"{before}{AIR_MARK}{sentence}{END}{rest.partition(END)[2]}"
 
 
 def fill_readme(text: str, results: Results) -> str:

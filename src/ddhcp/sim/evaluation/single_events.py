@@ -17,7 +17,9 @@ QUIET_LEASES = 2  # four renewals of each device
 DOWN_S = 20.0  # of a reboot
 REBOOT_S = 120.0  # from the stop until a node with the default block timeout has a block again
 SLOW_REBOOT_S = 360.0  # the same with Gluon's
-TIMER_S = 1200.0  # longer than it takes to declare a silent node down and to wait for its leases
+TIMER_LEASES = 4  # longer than it takes to declare a silent node down and to wait for its leases
+OBSERVED_S = 1200.0  # several of ddhcpd's block timeouts
+HEALING_S = 300.0
 WAVE_S = 180.0
 WAVE_LEASE_S = 60
 WAVE_CLIENTS_PER_NODE = 5.5
@@ -42,7 +44,7 @@ def life_cycle(run: Run) -> dict[str, float]:
 def renewals(run: Run, **changes: object) -> dict[str, float]:
     """Return the traffic per second while the devices only renew."""
     mesh = _settled(run, **changes)
-    quiet_s = max(QUIET_LEASES * run.lease_s, TIMER_S)
+    quiet_s = max(QUIET_LEASES * run.lease_s, OBSERVED_S)
     mesh.run_for(quiet_s)
     return mesh.take_figures(per=quiet_s)
 
@@ -78,7 +80,7 @@ def _let_newcomers_arrive(mesh: Mesh, count: int) -> None:
 def _reboot(mesh: Mesh, node: int) -> None:
     mesh.note(f"n{node} stops")
     mesh.stop(node)
-    mesh.engine.after(DOWN_S, mesh.boot_diskless, node)
+    mesh.engine.after(DOWN_S, mesh.boot, node)
 
 
 def _cost(run: Run, event: Callable[[Mesh, int], None], seconds: float) -> dict[str, float]:
@@ -98,13 +100,13 @@ def _cost(run: Run, event: Callable[[Mesh, int], None], seconds: float) -> dict[
 
 
 def reboot(run: Run) -> dict[str, float]:
-    """Return the cost of one node's clean stop and its start with an empty store."""
+    """Return the cost of one node's clean stop and its start."""
     return _cost(run, _reboot, SLOW_REBOOT_S)
 
 
 def death(run: Run) -> dict[str, float]:
     """Return the cost of a node that fails for good, and whose devices are not heard again."""
-    return _cost(run, Mesh.kill, TIMER_S)
+    return _cost(run, Mesh.kill, TIMER_LEASES * run.lease_s)
 
 
 def reboot_wave(run: Run) -> dict[str, float]:
@@ -123,21 +125,22 @@ def island(run: Run) -> dict[str, float]:
     The traffic is that of the five minutes after the split has healed.
     """
     mesh = _settled(run, pool_prefix_len=17)
-    mesh.split(range(max(1, run.nodes // 4)), TIMER_S + ARRIVAL_S + SETTLE_S)
-    mesh.run_for(TIMER_S)
+    timers_s = TIMER_LEASES * run.lease_s
+    mesh.split(range(max(1, run.nodes // 4)), timers_s + ARRIVAL_S + SETTLE_S)
+    mesh.run_for(timers_s)
     _let_newcomers_arrive(mesh, NEWCOMERS)
     mesh.take_traffic()
-    mesh.run_for(mesh.setup.lease_s)
+    mesh.run_for(HEALING_S)
     return service_figures(mesh) | mesh.take_traffic().figures()
 
 
 def common_boot(run: Run) -> dict[str, float]:
-    """Boot all nodes at once, as after a power cut, while their devices ask."""
+    """Boot all nodes at once, with empty stores, while their devices ask."""
     mesh = Mesh(run)
     mesh.start_all(TOGETHER_S)
     mesh.run_for(TOGETHER_S)
     mesh.let_arrive(mesh.clients.values(), TOGETHER_S)
-    mesh.run_for(TIMER_S)
+    mesh.run_for(OBSERVED_S)
     return service_figures(mesh) | mesh.take_traffic().figures()
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from statistics import median
 
 from ... import __version__
-from .measurement import Measurement, select, values
+from .measurement import CLASSIC, RECIPE, Contender, Measurement, select, values
 
 Results = Sequence[Measurement]
 
@@ -35,6 +35,13 @@ def runs_with_duplicate(runs: Results) -> str:
     """Say in how many runs two devices had one address."""
     counts = values(runs, "duplicates")
     return f"{sum(map(bool, counts))} of {len(counts)}"
+
+
+def air_ratios(results: Results, scenario: str, contender: Contender = RECIPE) -> dict[int, str]:
+    """Format a contender's bytes on the air as a multiple of ddhcpd's, for each size that both have played."""
+    classic = {each.run.nodes: each.figures["air bytes"] for each in select(results, "day", CLASSIC)}
+    own = {each.run.nodes: each.figures["air bytes"] for each in select(results, scenario, contender)}
+    return {nodes: f"{own[nodes] / classic[nodes]:.2f}" for nodes in sorted(own) if classic.get(nodes)}
 
 
 def version(results: Results) -> str:

@@ -1,4 +1,4 @@
-"""Count the packets and bytes between nodes, by message type."""
+"""Count the packets and bytes between nodes, by message type, and the conflict probes that a mesh floods."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from ...swarm import constants, unverified_content
 from ...swarm.identity import is_enveloped, open_envelope
 
 FRAME_OVERHEAD = 62  # the Ethernet, IPv6 and UDP headers
+ARP_FRAME = 42
 UNICAST_LINKS = 3  # that a unicast is assumed to cross
 MULTICAST = " multicast"  # follows the name of a message type
 _COMMAND_AT = 14  # the offset of the message type in a datagram
@@ -21,10 +22,11 @@ _NAMES = {getattr(constants, name): name.replace("_", "-") for name in _COMMANDS
 
 @dataclass
 class Traffic:
-    """The packets and the bytes of each message type. A multicast counts once."""
+    """The packets and the bytes of each message type. A multicast counts once. ``probes``: the ARP requests."""
 
     packets: Counter[str] = field(default_factory=Counter)
     octets: Counter[str] = field(default_factory=Counter)
+    probes: int = 0
 
     def count(self, data: bytes, *, is_multicast: bool) -> None:
         """Add one datagram, with the size of its Ethernet frame."""
@@ -38,16 +40,18 @@ class Traffic:
         """Add another count."""
         self.packets.update(other.packets)
         self.octets.update(other.octets)
+        self.probes += other.probes
 
     def subtract(self, other: Traffic) -> None:
         """Subtract another count. The results may be negative."""
         self.packets.subtract(other.packets)
         self.octets.subtract(other.octets)
+        self.probes -= other.probes
 
     def air_bytes(self, nodes: int) -> int:
-        """Return the bytes on the air, if a multicast is sent to every other node, and a unicast over three links."""
+        """Return the bytes on the air. A multicast or probe reaches every other node; a unicast crosses three links."""
         multicast = _of_multicasts(self.octets)
-        return multicast * (nodes - 1) + (self.octets.total() - multicast) * UNICAST_LINKS
+        return (multicast + ARP_FRAME * self.probes) * (nodes - 1) + (self.octets.total() - multicast) * UNICAST_LINKS
 
     def figures(self, per: float = 1.0, *, nodes: int = 0) -> dict[str, float]:
         """Return the totals and the counts of each message type, all divided by ``per``.
@@ -59,6 +63,7 @@ class Traffic:
             "bytes": self.octets.total(),
             "multicasts": _of_multicasts(self.packets),
             "multicast bytes": _of_multicasts(self.octets),
+            "probes": self.probes,
         }
         if nodes:
             counts["air bytes"] = self.air_bytes(nodes)
