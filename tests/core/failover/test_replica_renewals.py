@@ -302,3 +302,21 @@ def test_no_replica_renews_for_a_client_that_does_not_hold_the_address() -> None
         swarm.run_for(5)
     assert {answer.message.message_type for answer in swarm.answers[before:]} <= {c.NAK}
     assert not swarm.duplicates
+
+
+def test_a_replica_that_boots_first_after_a_power_cut_renews_no_longer_than_a_claim_lasts() -> None:
+    """Its stored row outlasts the owner's claim, so it waits for its own takeover."""
+    swarm = swarm_of(3)
+    address = lease(swarm, 0)
+    swarm.run_for(5)
+    index = CONFIG.pool.index_of(address)
+    (claimed_until,) = [x.expires_at for x in swarm.nodes[0]._components.table.ours.values() if x.index == index]
+    swarm.stopped.update(range(3))
+    swarm.run_until(claimed_until - LEASE_S / 2)
+    swarm.restart(1)
+    swarm.restart(2)
+    swarm.run_for(2)
+    assert renew(swarm, 1, address, 30) is None
+    swarm.run_for(10)
+    assert any(index in node.own_blocks(swarm.now) for node in swarm.nodes[1:])
+    assert renew(swarm, 1, address, 31) == LEASE_S

@@ -24,7 +24,7 @@ from ..ownership.claim_announcements import Announcer
 from ..ownership.claims import Claims
 from ..policy import LONGEST_GRANT_S
 from ..state.blocks import BlockState
-from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
+from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.lease import KEPT, OFFERED, Lease, is_taken
 from ..state.leases import SHORTEST_GRANT_S
@@ -308,12 +308,12 @@ class LeaseTimes(Component):
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED:
             return lease_s
-        # A mesh owner may fail between a block's first lease and the announcement of the longer claim.
-        context = self._context
-        is_short = not context.has_had_partner and not signals_leases(block.timeout_s, context.config.block_timeout_s)
-        if not is_short and not self.is_capped(index, now):
+        certain_s = block.certain_until - now
+        # A mesh owner may be off, with a claim that is short, or that this node knows only from its store.
+        is_covered = self._context.has_had_partner or certain_s >= min(lease_s, COVERS_ANY_LEASE_S)
+        if is_covered and not self.is_capped(index, now):
             return lease_s
-        return int(max(0, min(lease_s, block.certain_until - now, self._claims.member_s(now))))
+        return int(max(0, min(lease_s, certain_s, self._claims.member_s(now))))
 
     def required_announcement(self, index: BlockIndex, lease_s: int, now: float) -> int:
         """Return the number of the block claim multicast that must precede the ACK of a lease, 0 if there is none."""
