@@ -12,7 +12,7 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
-from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, BlockIndex, NodeIdentity
 from ...swarm import (
     LEASEACK,
     LEASENAK,
@@ -30,8 +30,9 @@ from ..identity.peer import Peer
 from ..membership.ring_placement import REPLICAS_QUERIED, Placement
 from ..membership.startup_learning import Learning
 from ..safeguards import Safeguard
+from ..state.blocks import BlockState
 from ..state.component import Component, State
-from ..state.limits import remember
+from ..state.limits import RateLimiter, remember
 from .outcomes import RenewalAnswered
 from .pending_requests import PendingRequests
 
@@ -39,6 +40,8 @@ from .pending_requests import PendingRequests
 RETRY_DELAYS_S = (0.25, 0.25, 0.5, 1.0, 2.0)
 UNKNOWN_OWNER_ATTEMPTS = 2  # if the owner is unknown, replicas are asked only this often; usually no owner exists
 REPLICAS_FROM_ATTEMPT = 3  # from this attempt on, after half a second, replicas are asked too
+INQUIRY_GAP_S = 10.0  # on average between the floods that ask for an unknown owner, since any device can cause one
+INQUIRY_BURST = 4
 MAX_FORWARDS = 1024  # pending requests; further clients have to retransmit
 MAX_REDIRECTS = 2  # per request, to break redirect loops
 
@@ -77,6 +80,7 @@ class Forwarding(Component):
         self.pending: PendingRequests[tuple[int, bytes], Forward] = PendingRequests(
             RETRY_DELAYS_S, MAX_FORWARDS, send=self._send, on_timeout=self._on_timeout
         )
+        self._inquiries = RateLimiter(0, 0, 1 / INQUIRY_GAP_S, INQUIRY_BURST)
         self._offered_names: OrderedDict[tuple[Address, bytes], bytes] = OrderedDict()  # by address and client key
 
     # --- requests ---------------------------------------------------------------------------------
@@ -139,8 +143,8 @@ class Forwarding(Component):
         """Send one attempt of a forwarded REQUEST.
 
         A known owner is asked in every attempt, and its likely replicas too from ``REPLICAS_FROM_ATTEMPT`` on. Without
-        an owner, the likely replicas are asked in the first ``UNKNOWN_OWNER_ATTEMPTS``. The attempt after those reports
-        that no owner was found.
+        an owner, the likely replicas are asked in the first ``UNKNOWN_OWNER_ATTEMPTS``. With the last of these, a mesh
+        is asked too. The attempt after those reports that no owner was found.
         """
         request = forward.request
         address = forward.address
@@ -159,8 +163,20 @@ class Forwarding(Component):
             forward.likely_replicas = self._placement.likely_replicas(index, forward.owner, now, count)
             for replica in forward.likely_replicas:
                 self._send_lease_message(RENEWLEASE, replica, request, address, forward.lease_s)
+        if not forward.owner and attempt == UNKNOWN_OWNER_ATTEMPTS:
+            self._ask_for_owner(index, now)
         if not forward.owner and attempt == UNKNOWN_OWNER_ATTEMPTS + 1:
             self._report(forward, None)  # a late reply is still accepted
+
+    def _ask_for_owner(self, index: BlockIndex, now: float) -> None:
+        """Inquire a free block once, so that an owner announces it.
+
+        After a split has healed, minutes pass until the other side repeats the claims that it has made meanwhile.
+        """
+        is_unknown = self._sharing.is_mesh_node and self._table.state(index) is BlockState.FREE
+        if is_unknown and not self._context.config.has_registry and self._inquiries.allows(index, now):
+            for data, for_ddhcp in self._narrow.packets([index], 1, self._context.codec.inquire, now):
+                self._context.multicast(data, "inquire", for_ddhcp=for_ddhcp)
 
     # --- replies ----------------------------------------------------------------------------------
 
