@@ -19,9 +19,10 @@ from typing import Final
 
 from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity
 from ..compat.capabilities import stores_replicas
+from ..instants import LONG_AGO
 from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing, points
-from ..state.peers import Peers
+from ..state.peers import RESCAN_S, Peers
 
 REPLICAS_QUERIED: Final = 4  # replicas asked per attempt when an owner does not reply
 NEAREST_PER_POINT: Final = 32  # blocks; together enough for a thousand clients
@@ -38,6 +39,8 @@ class Placement(Component):
         self._ring = HashRing()  # all nodes that have a share
         self._ddhcp_nodes = HashRing()  # the ring without classic nodes
         self._all_known = HashRing()  # the ring with the ddhcp nodes that have left it through silence
+        self._live_nodes = HashRing()  # the ddhcp nodes, without those that were silent at ``_live_nodes_at``
+        self._live_nodes_at = LONG_AGO
         self._own_address: NodeIdentity | None = None  # this node's address when the ring was built
 
     def refresh(self, now: float) -> None:
@@ -50,12 +53,15 @@ class Placement(Component):
             self._ddhcp_nodes = HashRing([self._own_address, *ddhcp_nodes])
             known = [peer.address for peer in self._peers if Peers.may_be_ddhcp(peer, now)]
             self._all_known = HashRing([self._own_address, *known])
+            self._live_nodes_at = LONG_AGO
         for peer in (*self._peers.take_ring_joiners(), *self._peers.take_identified()):
             if peer.has_share and peer.address not in self._ring:
                 self._ring.add(peer.address)
             if peer.has_share and Peers.may_be_ddhcp(peer, now):
                 self._ddhcp_nodes.add(peer.address)
                 self._all_known.add(peer.address)
+            if peer.has_share and peer.is_ddhcp:
+                self._live_nodes.add(peer.address)
 
     def first_before(
         self, place: int, count: int, is_eligible: Callable[[NodeIdentity], bool], now: float
@@ -69,6 +75,17 @@ class Placement(Component):
     ) -> tuple[NodeIdentity, ...]:
         """Return the first ``count`` eligible nodes that arbitrate the claims of address block ``index``."""
         return self.first_before(self._place(index), count, self._among_sharers(index, is_eligible), now)
+
+    def live_arbiters(
+        self, index: BlockIndex, count: int, is_eligible: Callable[[NodeIdentity], bool], now: float
+    ) -> tuple[NodeIdentity, ...]:
+        """Like :meth:`arbiters`, if only live nodes are eligible. After a power cut, most of the ring is silent."""
+        self.refresh(now)
+        if now >= self._live_nodes_at + RESCAN_S:
+            live = [x.address for x in self._peers if x.has_share and x.is_ddhcp and Peers.is_alive(x, now)]
+            self._live_nodes = HashRing([self._context.address, *live])
+            self._live_nodes_at = now
+        return self._live_nodes.before(self._place(index), count, self._among_sharers(index, is_eligible))
 
     def replica_candidates(
         self, index: BlockIndex, count: int, is_eligible: Callable[[NodeIdentity], bool], now: float

@@ -161,8 +161,11 @@ class ClaimArbitration(Component):
             joined_at = min(joined_at, peer.met_at)
         return None
 
-    def is_relay_for(self, index: BlockIndex, requester: Peer, now: float) -> bool:
-        """Return whether this node is one of the two live nodes that relay a block's claim to ``requester``."""
+    def is_relay_for(self, index: BlockIndex, requester: Peer | None, now: float) -> bool:
+        """Return whether this node is one of the two live nodes that relay a block's claim to ``requester``.
+
+        With None, return whether that holds for any requester. One of the first two nodes may be the requester itself.
+        """
 
         def is_alive(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
@@ -172,7 +175,8 @@ class ClaimArbitration(Component):
             )
             return address == self._context.address or (is_live_peer and self._may_arbitrate(address, index, now))
 
-        return self._context.address in self._placement.arbiters(index, ARBITERS, is_alive, now)
+        count = ARBITERS + 1 if requester is None else ARBITERS
+        return self._context.address in self._placement.live_arbiters(index, count, is_alive, now)
 
     def _required_peers(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the peers that must consent before this node owns an address block."""

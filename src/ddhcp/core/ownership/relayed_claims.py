@@ -20,12 +20,14 @@ from ...primitives.identifiers import Address, BlockIndex
 from ...swarm import HeardClaim, Redirect
 from ..compat.capabilities import follows_redirects, reads_possible_claims
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.claim_sync import ClaimSync
 from ..membership.startup_learning import Learning
 from ..safeguards import Safeguard
 from ..state.blocks import MAX_TIMEOUT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
+from ..state.peers import RESCAN_S
 from ..state.silences import NOTICE_S
 from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer, send_claims
 from .claim_arbitration import ClaimArbitration
@@ -51,6 +53,8 @@ class RelayedClaims(Component):
         self._announcer = announcer
         self._orphans = orphans
         self._replies = RateLimiter(1 / REPLY_PAUSE_S, 1)
+        self._found: list[Block] = []  # by the last search for silent blocks
+        self._searched_at = LONG_AGO
 
     # --- requests ---------------------------------------------------------------------------------
 
@@ -89,17 +93,24 @@ class RelayedClaims(Component):
 
     def _relay_silent_owners(self, peer: Peer, now: float) -> None:
         """Send a new peer the claims of unreachable owners, and its own former claims if it may have lost its store."""
-        # The peer has blocks, but has announced none since its restart.
-        has_forgotten = peer.address in self._table.claims_of and peer.claims_at < peer.restarted_at
-        if not has_forgotten and not self._table.counts[BlockState.ORPHAN] and not self._peers.is_any_missing(now):
-            return
+        has_forgotten = peer.claims_at < peer.restarted_at  # it has announced no block since its restart
+        blocks = dict.fromkeys(self._table.claimed_by(peer.address) if has_forgotten else ())
+        if self._table.counts[BlockState.ORPHAN] or self._peers.is_any_missing(now) or blocks:
+            blocks.update(dict.fromkeys(self._silent_blocks(now)))
+        own_part = (block for block in blocks if self._arbitration.is_relay_for(block.index, peer, now))
+        self.send(list(islice(own_part, MAX_REPORTED)), peer, now)
 
-        def is_new(block: Block) -> bool:
-            is_peers_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED
-            is_unannounced = is_peers_own or self._orphans.is_silent(block, now)
-            return is_unannounced and self._arbitration.is_relay_for(block.index, peer, now)
+    def _silent_blocks(self, now: float) -> list[Block]:
+        """Return the silent blocks that this node may have to relay.
 
-        self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
+        The search reads all known blocks, so the many requests after a power cut share it.
+        """
+        if now >= self._searched_at + RESCAN_S:
+            silent = (block for block in self._table.known.values() if self._orphans.is_silent(block, now))
+            own_part = (block for block in silent if self._arbitration.is_relay_for(block.index, None, now))
+            self._found = list(islice(own_part, 2 * MAX_REPORTED))
+            self._searched_at = now
+        return [block for block in self._found if self._orphans.is_silent(block, now)]
 
     def on_inquired(self, indices: tuple[BlockIndex, ...], peer: Peer, now: float) -> None:
         """Send a peer the known claims of the blocks that it wants to claim, as it may not reach their owners."""
