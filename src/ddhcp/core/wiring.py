@@ -152,7 +152,7 @@ class Components(State):
         self.configuration_delay = ConfigurationDelay(self)
         self.subnet_exchange = SubnetExchange(self)
         placement = self.placement = Placement(self)
-        sync = ClaimSync(self)
+        sync = self.sync = ClaimSync(self)
         learning = self.learning = Learning(self, discovery, sync)
         persisted_claims = self.persisted_claims = PersistedClaims(self)
         detector = self.detector = FailureDetector(self, standing, partners)

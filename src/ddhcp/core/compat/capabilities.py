@@ -25,6 +25,7 @@ from ...swarm import (
     Hello,
 )
 from ...swarm.constants import (
+    CAN_ASK_ALONE,
     CAN_ECONOMISE,
     CAN_HALVE,
     CAN_IDENTIFY,
@@ -64,6 +65,7 @@ CAPABILITIES: Final = (
     | CAN_ECONOMISE
     | CAN_NAME
     | CAN_KEEP_LEAD
+    | CAN_ASK_ALONE
 )
 
 
@@ -224,6 +226,11 @@ def is_mesh_node(peer: Peer) -> bool:
 def is_slow(peer: Peer) -> bool:
     """Return whether a peer's last HELLO said that its machine is slow. An older peer never says so."""
     return peer.can(IS_SLOW)
+
+
+def asks_alone(peer: Peer) -> bool:
+    """Return whether a starting peer asks for the claims itself, although a few other nodes have just asked."""
+    return peer.can(CAN_ASK_ALONE)
 
 
 def sends_alerts(peer: Peer) -> bool:

@@ -114,6 +114,7 @@ class ExtensionDispatcher:
         is_new = components.discovery.on_hello(message, peer, now, consents, is_multicast=is_multicast)
         if not peer.is_ddhcp:
             return
+        components.sync.on_hello(peer, now, asks_all=is_multicast and message.wants_answer and not message.wanted)
         components.subnet_exchange.on_hello(message, peer, now)
         components.lowered_terms.review(now)
         if message.owns_nothing:
