@@ -279,7 +279,7 @@ def test_behind_a_relay_the_victim_of_a_forged_release_renews():
 
 def test_a_client_that_answers_just_after_its_release_is_no_conflict():
     """It removes the address a moment after the RELEASE, and a mesh node probes a small range again at once."""
-    segment = Segment(pool=Pool(POOL.prefix, 29, 8), is_mesh_node=True)
+    segment = Segment(pool=Pool(POOL.prefix, 29, 8), is_mesh_node=True, spare_leases=8)
     bound = segment.lease(1)
     segment.pass_time(5)
     segment.answers_for = {bound: mac(1)}.get
@@ -291,7 +291,10 @@ def test_a_client_that_answers_just_after_its_release_is_no_conflict():
 
 def test_a_stock_that_cannot_be_completed_does_not_keep_the_node_awake():
     segment = Segment(
-        Policy(subnets=(Subnet(Network(POOL.prefix, 29)),)), pool=Pool(POOL.prefix, 29, 8), is_mesh_node=True
+        Policy(subnets=(Subnet(Network(POOL.prefix, 29)),)),
+        pool=Pool(POOL.prefix, 29, 8),
+        is_mesh_node=True,
+        spare_leases=8,
     )
     bound = segment.lease(1)
     segment.pass_time(5)
@@ -301,3 +304,25 @@ def test_a_stock_that_cannot_be_completed_does_not_keep_the_node_awake():
         segment.now = max(segment.now, segment.node.deadline())
         segment.feed(e.Wake())
         assert segment.node.deadline() > segment.now
+
+
+def probed(segment):
+    return [x.address for x in segment.effects if isinstance(x, f.ProbeAddress)]
+
+
+@pytest.mark.parametrize("setting", ["is_mesh_node", "expects_mesh"])
+def test_an_idle_mesh_node_probes_its_spares_once(setting):
+    segment = Segment(**{setting: True})
+    segment.pass_time(5 * REPROBE_S)
+    assert len(probed(segment)) == segment.config.spare_leases
+
+
+@pytest.mark.parametrize(("quiet_s", "must_wait"), [(REPROBE_S / 2, False), (2 * REPROBE_S, True)])
+def test_a_visitor_costs_a_mesh_two_probes_and_waits_for_one_after_a_quiet_time(quiet_s, must_wait):
+    segment = Segment(is_mesh_node=True)
+    segment.pass_time(quiet_s)
+    before = len(probed(segment))
+    assert (segment.send(discover(1), wait_s=0) == []) == must_wait
+    segment.pass_time(5)
+    (offer,) = segment.replies
+    assert (len(probed(segment)) - before, probed(segment).count(offer.address)) == (2, 2)

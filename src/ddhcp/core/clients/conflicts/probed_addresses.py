@@ -14,6 +14,9 @@ A stocked address passes through these stages:
 2. If no device answers, it is *ready*, and :meth:`ProbedAddresses.take` may give it to a client.
 3. After ``FRESH_S``, its result is *stale*. It is still given out, but *rechecked*: probed again during the offer.
 4. After ``REPROBE_S``, it leaves the stock, and can be probed anew.
+
+A mesh floods each probe. So a mesh node stocks only as many addresses as it has spares, and keeps them beyond
+``REPROBE_S``. The client then waits for the second probe.
 """
 
 from __future__ import annotations
@@ -92,7 +95,9 @@ class ProbedAddresses(Component):
         self._next_batch = Timers()
         self._expiries = Timers()
         self._is_enabled = self._context.config.policy.conflicts.probe is Probe.ALWAYS
-        self._min_stock = min(MAX_BURST, max(MIN_STOCK, self._context.config.spare_leases))
+        config = self._context.config
+        self._is_flooded = config.is_mesh_node or config.expects_mesh
+        self._min_stock = min(MAX_BURST, max(1 if self._is_flooded else MIN_STOCK, config.spare_leases))
 
     def _stock(self, scope: ScopeNumber) -> _Stock:
         stock = self._stocks.get(scope)
@@ -133,9 +138,9 @@ class ProbedAddresses(Component):
             if former is not None and former.expires_at > probed_at:
                 continue  # the address has been leased since its probe, which voids the result
             is_stale = now - probed_at > FRESH_S
-            if is_stale and not self._arp_probes.can_recheck(scope):
-                # On this link, a probe during the offer would alarm the client. Without a noted result, the offer
-                # waits for a new probe instead.
+            if now - probed_at > REPROBE_S or (is_stale and not self._arp_probes.can_recheck(scope)):
+                # The result is too old, or a probe during the offer would alarm the client on this link. Without a
+                # noted result, the offer waits for a new probe instead.
                 return address
             if is_stale and self._arp_probes.sender.room(now):
                 # A host may have been switched on since the probe. Probe again without delaying the offer: the host's
@@ -216,7 +221,7 @@ class ProbedAddresses(Component):
             self._termination.note_unused(address)
             # Where take() cannot recheck an old result, the client waits for a new probe anyway. Renewing the result
             # would then gain nothing.
-            if self._arp_probes.can_recheck(scope):
+            if self._arp_probes.can_recheck(scope) and not self._is_flooded:
                 self._expire_by(scope, now + REPROBE_S)
 
     def found_in_use(self, address: Address, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
