@@ -313,6 +313,13 @@ class SendMemo:
 
 
 @dataclass(slots=True, frozen=True)
+class LeasesListed:
+    """The node at ``address`` (16 bytes) has asked for this node's leases, to show them to an operator."""
+
+    address: NodeIdentity
+
+
+@dataclass(slots=True, frozen=True)
 class AwaitConfiguration:
     """The driver begins or ceases to wait for the peers' shared configuration. Clients are delayed meanwhile."""
 
@@ -451,6 +458,7 @@ Event = (
     | EndLease
     | HoldAddress
     | SendMemo
+    | LeasesListed
     | AwaitConfiguration
     | SightingsReported
     | MachineAddresses

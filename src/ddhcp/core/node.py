@@ -105,6 +105,7 @@ class Node:
             e.EndLease: self._on_end_lease,
             e.HoldAddress: components.address_space.on_hold_address,
             e.SendMemo: self._on_send_memo,
+            e.LeasesListed: components.usage.on_listed,
             e.SightingsReported: components.sightings.on_reported,
             e.AwaitConfiguration: components.configuration_delay.on_await,
             e.MachineAddresses: self._on_machine_addresses,

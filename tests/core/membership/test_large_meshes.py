@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 
 import pytest
 
+from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.membership.address_usage import QUIET_GAP_S
+from ddhcp.core.membership.address_usage import FULL_REPORT_S, QUIET_GAP_S, RECOUNT_S
 from ddhcp.core.membership.discovery import FEW_PEERS
 from ddhcp.core.policy import AddressRange, Policy
-from ddhcp.swarm import Hello, Subnets
+from ddhcp.swarm import Hello, Subnets, UpdateClaim
 from ddhcp.swarm.sync import Sync
+from support.api_host import Host
 from support.keyed_swarm import RING
 from support.virtual_mesh import MESH, Packet, VirtualMesh
 
@@ -71,31 +74,59 @@ def test_only_a_small_mesh_repeats_its_counts_for_each_node_that_returns(nodes, 
     assert any(isinstance(each, Subnets) and each.usage for each in unicasts) == is_repeated
 
 
-@pytest.mark.parametrize(
-    ("peers", "lease_s", "guests", "gap_s"),
-    [
-        (FEW_PEERS, 1800, 1, FEW_PEERS),
-        (FEW_PEERS + 1, 180, 1, 60),
-        (FEW_PEERS + 1, 7200, 1, (FEW_PEERS + 1) * QUIET_GAP_S),
-        (FEW_PEERS + 1, 1800, 5, FEW_PEERS + 1),
-    ],
-    ids=["small mesh", "short leases", "long leases", "a rush"],
-)
-def test_a_large_mesh_gathers_the_changes_of_a_count_until_it_needs_a_block(peers, lease_s, guests, gap_s):
-    mesh = VirtualMesh(peers + 1, replace(MESH, lease_time_s=lease_s, spare_leases=1))
+TIGHT = Pool(MESH.pool.prefix, 25, 4)  # of which 18 nodes claim more than half
+
+
+def next_report_at(mesh, within_s=200):
+    for _ in range(within_s):
+        mesh.live(1)
+        for packet in mesh.take_packets():
+            if (packet.sender, packet.receiver) == (0, None) and isinstance(packet.message, Subnets):
+                return packet.at
+    return math.inf
+
+
+def reported_mesh(peers, **changes):
+    """Return a mesh whose first node has a device, and the time at which that node has just reported it."""
+    mesh = VirtualMesh(peers + 1, replace(MESH, spare_leases=1, **changes))
+    mesh.arrive(*[0] * 4, gap_s=0)  # these need a second block
+    mesh.live(4)
+    at = next_report_at(mesh)
+    while (later := next_report_at(mesh, 2 * peers)) < math.inf:
+        at = later
+    return mesh, at
+
+
+@pytest.mark.parametrize(("lease_s", "gap_s"), [(7200, (FEW_PEERS + 1) * QUIET_GAP_S), (180, 60)])
+def test_in_a_filling_pool_a_large_mesh_gathers_the_changes_of_a_count_for_a_short_time(lease_s, gap_s):
+    mesh, first_at = reported_mesh(FEW_PEERS + 1, pool=TIGHT, lease_time_s=lease_s)
     mesh.arrive(0, gap_s=0)
+    assert next_report_at(mesh) - first_at == pytest.approx(gap_s, abs=1)
 
-    def next_report_at():
-        for _ in range(200):
-            mesh.live(1)
-            for packet in mesh.take_packets():
-                if packet.sender == 0 and isinstance(packet.message, Subnets) and packet.message.usage:
-                    return packet.at
-        pytest.fail("no report")
 
-    first_at = next_report_at()
+@pytest.mark.parametrize(("peers", "guests"), [(FEW_PEERS, 1), (FEW_PEERS + 1, 5)], ids=["small mesh", "a rush"])
+def test_some_changes_of_a_count_are_not_gathered(peers, guests):
+    mesh, _ = reported_mesh(peers, lease_time_s=1800)
     mesh.arrive(*[0] * guests, gap_s=0)
-    assert next_report_at() - first_at == pytest.approx(gap_s, abs=1)
+    assert next_report_at(mesh, within_s=5) < math.inf
+
+
+def used(mesh, node):
+    mesh.run_for(RECOUNT_S)
+    return mesh.nodes[node]._components.usage.count(0, mesh.now)[1]
+
+
+def test_in_a_roomy_pool_a_changed_count_waits_for_the_hourly_report_or_for_a_list_of_leases():
+    mesh, _ = reported_mesh(FEW_PEERS + 1, lease_time_s=7200, replicas=0)
+    asker, asked = Host(mesh, 1).api.cluster, Host(mesh, 0).api.cluster
+    mesh.on_memo = lambda node, memo: node == 0 and asked.receive(memo, mesh.now)
+    mesh.arrive(0, gap_s=4)
+    mesh.run_for(FULL_REPORT_S / 2)
+    assert [used(mesh, 1), used(mesh, 2)] == [4, 4]
+    asker.lease_query.refresh(mesh.now)
+    assert [used(mesh, 1), used(mesh, 2)] == [5, 4]
+    mesh.run_for(FULL_REPORT_S / 2 + 200)
+    assert used(mesh, 2) == 5
 
 
 def test_a_town_gathers_them_for_ten_minutes_at_most():
@@ -105,3 +136,18 @@ def test_a_town_gathers_them_for_ten_minutes_at_most():
         node._peers.note_missing(number.to_bytes(16, "big"), bytes(8), mesh.now + 9000, mesh.now)
     node._components.usage.run(mesh.now)  # reports the first block
     assert node._components.usage._quiet_gap_s() == 600
+
+
+@pytest.mark.parametrize(("is_mesh_node", "claim_s"), [(True, 1899), (False, 599)])
+def test_a_mesh_repeats_the_claim_of_an_empty_block_as_rarely_as_any_other(is_mesh_node, claim_s):
+    mesh = VirtualMesh(1, replace(MESH, lease_time_s=1800, is_mesh_node=is_mesh_node))
+    claims = [each.message.claims for each in mesh.packets if isinstance(each.message, UpdateClaim)]
+    assert [claim.timeout_s for claim in claims[-1]] == [claim_s]
+
+
+@pytest.mark.parametrize(("is_mesh_node", "gap_s", "blocks"), [(True, 100, 1), (True, 0, 2), (False, 100, 2)])
+def test_one_visitor_at_a_time_makes_a_mesh_node_claim_nothing_ahead(is_mesh_node, gap_s, blocks):
+    mesh = VirtualMesh(1, replace(MESH, is_mesh_node=is_mesh_node))
+    mesh.arrive(0, 0, gap_s=gap_s)
+    mesh.live(30)
+    assert len(mesh.nodes[0].own_blocks(mesh.now)) == blocks

@@ -8,6 +8,9 @@ in their blocks counts as free.
 A lease must not count twice when its block moves. Example: A reports 50 leases in two blocks and dies, and B takes one
 block over and reports its 30 leases. A's old report is then *capped* at what A's remaining block can hold. After a
 clean stop A is probably rebooting, so for ``REBOOT_S`` its report counts in full, and B delays its own.
+
+In a large mesh, a report for every visitor would flood more than all claims. So while most blocks are free and a node
+gains and loses none, only its hourly report goes to all. A peer that lists the leases is told in between.
 """
 
 from __future__ import annotations
@@ -19,10 +22,11 @@ from ...primitives.identifiers import HOME_SCOPE, Address, NodeIdentity, ScopeNu
 from ...swarm import USAGES_PER_MESSAGE, Subnets
 from ...swarm.wide import per_message
 from ..compat.capabilities import has_subnets
+from ..events import LeasesListed
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
 from ..state.blocks import Block
-from ..state.claim_lifetime import signals_leases
+from ..state.claim_lifetime import ABUNDANCE, signals_leases
 from ..state.component import Component, State
 from ..state.lease import is_taken
 from .discovery import FEW_PEERS
@@ -54,6 +58,7 @@ class AddressUsage(Component):
         self._unreported: dict[ScopeNumber, int] = {}  # by scope: addresses in blocks of nodes that do not report
         self._blocked: dict[ScopeNumber, int] = {}  # by scope: addresses of servers and routers
         self._counted_at = self._sent_at = LONG_AGO
+        self._gathers_since = LONG_AGO  # the last report, or the last decision that the next can wait
         self._full_report_at = LONG_AGO  # when the next report repeats the unchanged counts too
         self._sent: dict[Address, int] = {}  # this node's counts, as last reported
         self._sent_version = 0  # the lease table's ``usage_version`` at that report
@@ -182,6 +187,14 @@ class AddressUsage(Component):
             for message in self._messages(list(self._sent.items()), is_full=True):
                 self._context.send_extension(newcomer.address, message)
 
+    def on_listed(self, event: LeasesListed, now: float) -> None:
+        """Send a peer that lists the leases the present counts, so that its figures agree with its list."""
+        if self._leases.usage_version != self._sent_version and self._quiet_gap_s():
+            counts = self._counts()
+            self._sent = dict.fromkeys(counts, 0) | self._sent  # so that a count that returns to 0 is reported too
+            for message in self._messages(list((dict.fromkeys(self._sent, 0) | counts).items()), is_full=True):
+                self._context.send_extension(event.address, message)
+
     def on_return(self, peer: Peer) -> None:
         """Repeat the counts for a peer that was cut off while they changed.
 
@@ -200,15 +213,12 @@ class AddressUsage(Component):
         if self._block_moves != self._leases.block_moves:
             return context.link_up_at  # at once, so that ``run`` notes the change
         if self._leases.usage_version != self._sent_version:  # a count has changed
-            return max(context.link_up_at, self._sent_at + max(gap_s, self._quiet_gap_s()))
+            return max(context.link_up_at, max(self._sent_at + gap_s, self._gathers_since + self._quiet_gap_s()))
         full_report_at = self._full_report_at if self._sent else math.inf
         return min(max(self._report_moves_at, self._sent_at + gap_s), full_report_at)
 
     def _quiet_gap_s(self) -> float:
-        """Return how long a changed count may wait. A large mesh would flood one report for almost every visitor.
-
-        A rush is not delayed, since it needs new blocks.
-        """
+        """Return how long a changed count waits in a large mesh. A rush is not delayed, since it needs new blocks."""
         if len(self._peers) <= FEW_PEERS or self._report_moves_at < math.inf:
             return 0.0
         longest_s = min(MAX_QUIET_GAP_S, self._context.longest_lease_s / QUIET_GAPS_PER_LEASE)
@@ -220,21 +230,35 @@ class AddressUsage(Component):
             self._block_moves = self._leases.block_moves
             stopped = [peer for peer in self._peers if peer.has_left and self._replica_sets.shared_with(peer.address)]
             self._report_moves_at = max([now, *[peer.stopped_at + REBOOT_S for peer in stopped]])
-        if now >= self.deadline():
+        if now < self.deadline():
+            return
+        if now < self._full_report_at and self._quiet_gap_s() and self._are_most_blocks_free():
+            self._gathers_since = now
+        else:
             self._send_report(now)
+
+    def _are_most_blocks_free(self) -> bool:
+        """Return whether no scope can be near full, whatever the counts are."""
+        plan = self._leases.plan
+        claimed = sorted(self._table.known)
+        counts = (plan.count_blocks(scope, claimed) for scope in plan.scope_numbers)
+        return all(ABUNDANCE * taken <= size for size, taken in counts)
+
+    def _counts(self) -> dict[Address, int]:
+        leases = self._leases
+        scopes = filter(leases.own_in_scope, leases.plan.scope_numbers)
+        return {leases.plan.address_in(scope): leases.own_in_scope(scope) for scope in scopes}
 
     def _send_report(self, now: float) -> None:
         """Multicast the changed counts, with 0 for the scopes that have become unused, or all counts if that is due."""
         self._report_moves_at = math.inf
-        leases = self._leases
         is_full = now >= self._full_report_at
-        scopes = filter(leases.own_in_scope, leases.plan.scope_numbers)
-        counts = {leases.plan.address_in(scope): leases.own_in_scope(scope) for scope in scopes}
+        counts = self._counts()
         usage = [(address, used) for address, used in counts.items() if is_full or self._sent.get(address) != used]
         usage += [(address, 0) for address in self._sent if address not in counts]
         self._sent = counts
-        self._sent_at = now
-        self._sent_version = leases.usage_version
+        self._sent_at = self._gathers_since = now
+        self._sent_version = self._leases.usage_version
         if is_full:
             self._full_report_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
         if any(has_subnets(peer) for peer in self._peers):

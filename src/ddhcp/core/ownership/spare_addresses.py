@@ -66,6 +66,8 @@ class SpareAddresses(Component):
             self._burst.add(arrived - self._arrived, now)
         self._arrived = arrived
         forecast = int(self._recent.value(now))
+        if forecast == 1 and self._sharing.is_mesh_node:
+            forecast = 0  # one client is no trend, and a needless claim floods the mesh
         expected = self._burst.expected(now)
         if expected > forecast and self.claims_quickly():
             forecast = expected

@@ -19,7 +19,7 @@ from ..instants import LONG_AGO
 from ..membership.failure_detection import FailureDetector
 from ..membership.ring_placement import Placement
 from ..safeguards import Safeguard
-from ..state.blocks import BlockState
+from ..state.blocks import TRANSIT_S, BlockState
 from ..state.component import Component, State
 from ..state.context import grace_period_s
 from ..state.lease import DECLINED, LEASED
@@ -212,9 +212,13 @@ class ReplicaSelector(Component):
         return is_wanted and self._may_join(replicas, peer)
 
     def _may_join(self, replicas: ReplicaSet, peer: Peer) -> bool:
-        """Return whether a peer can store a block, has not refused it, and has been heard since it was last down."""
+        """Return whether a peer can store a block, has not refused it, and has been heard since it was last down.
+
+        A member that was dismissed as surplus is listed as down too. But such a member was heard when it left.
+        """
         member = replicas.members.get(peer.address)
-        if member is not None and member.state == DOWN and peer.heard_at <= (member.lost_at or LONG_AGO):
+        down_at = LONG_AGO if member is None or member.state != DOWN else member.lost_at or LONG_AGO
+        if peer.heard_at < down_at - TRANSIT_S:
             return False
         return peer.address not in replicas.refused and self._can_store(peer, replicas.index)
 

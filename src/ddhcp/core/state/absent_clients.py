@@ -7,7 +7,6 @@ beyond three quarters of a scope. So each node keeps fewer as the pool fills, an
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, ScopeNumber
@@ -71,9 +70,7 @@ class AbsentClients:
         """Return this node's part of a scope's room. ``claimed``: the blocks that are not free, in ascending order."""
         if self._context.config.has_registry or self._sharing.may_be_cut_off:
             return 0  # this node does not hear the other places' claims
-        extents = self._leases.plan.blocks_of(scope)
-        size = sum(blocks.stop - blocks.start for blocks in extents)
-        taken = sum(bisect_left(claimed, blocks.stop) - bisect_left(claimed, blocks.start) for blocks in extents)
+        size, taken = self._leases.plan.count_blocks(scope, claimed)
         room = max(0, size // CLAIMED_ONE_IN - taken)
         nodes = len(self._table.claims_of) + 1
         return min(MAX_IN_MESH, room // nodes * self._context.pool.block_size)

@@ -11,7 +11,7 @@ without a reservation.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
@@ -297,6 +297,12 @@ class AddressPlan:
     def blocks_of(self, scope: ScopeNumber) -> list[range]:
         """Return the indices of the blocks with dynamic addresses of a scope."""
         return self.pool.blocks_in(self._dynamic_spans[scope])
+
+    def count_blocks(self, scope: ScopeNumber, among: list[BlockIndex]) -> tuple[int, int]:
+        """Return how many blocks a scope has, and how many of those are ``among`` some, which are sorted."""
+        extents = self.blocks_of(scope)
+        size = sum(blocks.stop - blocks.start for blocks in extents)
+        return size, sum(bisect_left(among, blocks.stop) - bisect_left(among, blocks.start) for blocks in extents)
 
     def address_in(self, scope: ScopeNumber) -> Address:
         """Return an address that identifies a scope to peers, whose scope numbers differ."""

@@ -17,7 +17,7 @@ from .context import Context
 PROMISE: Final = Safeguard.PROMISE  # enum attribute access is slow in Python 3.11
 LOST_REFRESHES_TOLERATED: Final = 2  # consecutive refreshes that may be lost without a claim expiring
 CLAIM_MARGIN_S: Final = 5.0  # between lease expiry and claim expiry, for transit, clock drift and rounding
-EMPTY_PERIODS = 10  # the longest claim of an empty block, in block timeouts
+EMPTY_PERIODS = 10  # the longest claim of an empty block on a LAN, in block timeouts
 ABUNDANCE = 2  # free blocks are plentiful if at least one block in this many is free
 REFRESH_JITTER = 0.3  # refreshes come at 70-100 % of their interval, so that nodes do not synchronise
 
@@ -39,8 +39,8 @@ def empty_timeout_s(context: Context, free_count: int, is_shared: bool) -> int:
     if is_scarce or not context.has(PROMISE):
         return block_timeout_s
     # No longer than the claim of a block with leases outlasts those leases.
-    spare_s = beyond_leases_s(context, full_timeout_s(context))
-    longest_s = int(min(spare_s, EMPTY_PERIODS * block_timeout_s, MAX_TIMEOUT_S - 1))
+    spare_s = min(int(beyond_leases_s(context, full_timeout_s(context))), MAX_TIMEOUT_S - 1)
+    longest_s = spare_s if is_shared else min(spare_s, EMPTY_PERIODS * block_timeout_s)
     return max(block_timeout_s, longest_s - 1 + longest_s % 2)  # rounded down to an odd number
 
 

@@ -16,6 +16,7 @@ from typing import Final
 from ...core import Node
 from ...core import events as e
 from ...core.effects import HeardMemo
+from ...core.pool import FIRST_SLOT
 from ...core.views import PeerView
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...store.history import HistoryQuery
@@ -126,6 +127,8 @@ class ClusterDispatcher:
     def _dispatch(self, source: NodeIdentity, message: m.Message, now: float) -> None:
         match message:
             case m.ClientsRequest():
+                if message.first in (0, FIRST_SLOT):  # the first page of either family
+                    self._feed(e.LeasesListed(source))
                 self._send(source, self._responder.page(message, now))
             case m.ClientsReply():
                 self.lease_query.handle_reply(source, message, now)
