@@ -243,7 +243,7 @@ class Components(State):
 
         # who may have an address; its conflict probes run on the client links
         policies = self.policies = PolicyResolver(self)
-        probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
+        probes = ArpProbes(self, termination, ProxyArpDetector(self, termination, policies))
         eligibility = self.eligibility = Eligibility(self, standing, authority, lease_times, granting, probes)
 
         # roaming: clients whose address is another node's

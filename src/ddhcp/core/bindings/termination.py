@@ -134,6 +134,10 @@ class Termination(Component):
             by=mac_text(responder_mac), seconds=self._conflicts.probation_s,
         )  # fmt: skip
 
+    def last_conflict(self, address: Address) -> bytes:
+        """Return the MAC address of the last device that was found to use an address without a lease, or b""."""
+        return self._logged_conflicts.get(address, b"")
+
     def _quarantine(self, address: Address, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
         """Withhold an address from other clients for the probation period, and at least until ``until``."""
         probation_ends = max(until, now + self._conflicts.probation_s)

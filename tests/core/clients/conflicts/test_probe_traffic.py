@@ -326,3 +326,17 @@ def test_a_visitor_costs_a_mesh_two_probes_and_waits_for_one_after_a_quiet_time(
     segment.pass_time(5)
     (offer,) = segment.replies
     assert (len(probed(segment)) - before, probed(segment).count(offer.address)) == (2, 2)
+
+
+def test_in_a_mesh_a_host_that_has_answered_before_is_asked_by_unicast_too():
+    segment = Segment(is_mesh_node=True)
+    taken = probed(segment)[0]
+    segment.feed(e.AddressProbed("client0", taken, True, PRINTER))
+    segment.pass_time(2 * REPROBE_S)
+    segment.effects.clear()
+    segment.send(discover(1, o50=taken), wait_s=0)
+    probes = [x for x in segment.effects if isinstance(x, f.ProbeAddress) and x.address == taken]
+    assert [x.mac for x in probes] == [b"", PRINTER]
+    segment.feed(e.AddressProbed("client0", taken, True, PRINTER))
+    segment.pass_time(2)
+    assert [reply.address != taken for reply in segment.replies] == [True]

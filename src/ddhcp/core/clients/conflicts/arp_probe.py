@@ -15,6 +15,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ....primitives.identifiers import Address, ScopeNumber
+from ...bindings.termination import Termination
 from ...events import AddressProbed
 from ...policy import Probe
 from ...safeguards import Safeguard
@@ -65,8 +66,9 @@ class _Probe:
 class ArpProbes(Component):
     """Runs conflict probes and caches their results. ``links``: the client links to probe, by scope."""
 
-    def __init__(self, state: State, proxy_arp: ProxyArpDetector) -> None:
+    def __init__(self, state: State, termination: Termination, proxy_arp: ProxyArpDetector) -> None:
         super().__init__(state)
+        self._termination = termination
         self._proxy_arp = proxy_arp
         self.sender = ProbeSender(state)
         self._in_progress: dict[Address, _Probe] = {}
@@ -86,6 +88,11 @@ class ArpProbes(Component):
 
     def __len__(self) -> int:
         return len(self._in_progress)
+
+    @property
+    def cross_mesh(self) -> bool:
+        """Whether probes may cross a mesh, which floods each of them and loses some."""
+        return self._context.config.is_mesh_node or self._context.config.expects_mesh
 
     def can_probe_scope(self, scope: ScopeNumber) -> bool:
         """Return whether the addresses of a scope can be probed by ARP now."""
@@ -177,7 +184,7 @@ class ArpProbes(Component):
         return pending
 
     def _enqueue(self, address: Address, scope: ScopeNumber, *, is_idle: bool) -> int:
-        """Queue a probe on each link of the scope, and return the number of links.
+        """Queue a probe on each link of the scope, and return the number of probes.
 
         ``is_idle``: no client has caused the probe, which then has the form of RFC 5227.
         """
@@ -193,7 +200,12 @@ class ArpProbes(Component):
             del self._last_clients[address]
         for link in links:
             self.sender.add(link, address, is_idle=is_idle)
-        return len(links)
+        # A static host's address is tried again after each quarantine, until its probes are lost. So ask that host too.
+        host = self._termination.last_conflict(address) if self.cross_mesh else b""
+        asked = self.links.get(scope, ()) if host else ()
+        for link in asked:
+            self.sender.ask_device(link, address, host)
+        return len(links) + len(asked)
 
     def _has_no_record(self, address: Address, _: bytes) -> bool:
         return self._leases.at(address) is None and address not in self._in_progress

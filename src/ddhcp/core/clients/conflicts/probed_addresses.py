@@ -95,9 +95,8 @@ class ProbedAddresses(Component):
         self._next_batch = Timers()
         self._expiries = Timers()
         self._is_enabled = self._context.config.policy.conflicts.probe is Probe.ALWAYS
-        config = self._context.config
-        self._is_flooded = config.is_mesh_node or config.expects_mesh
-        self._min_stock = min(MAX_BURST, max(1 if self._is_flooded else MIN_STOCK, config.spare_leases))
+        least = 1 if self._arp_probes.cross_mesh else MIN_STOCK
+        self._min_stock = min(MAX_BURST, max(least, self._context.config.spare_leases))
 
     def _stock(self, scope: ScopeNumber) -> _Stock:
         stock = self._stocks.get(scope)
@@ -221,7 +220,7 @@ class ProbedAddresses(Component):
             self._termination.note_unused(address)
             # Where take() cannot recheck an old result, the client waits for a new probe anyway. Renewing the result
             # would then gain nothing.
-            if self._arp_probes.can_recheck(scope) and not self._is_flooded:
+            if self._arp_probes.can_recheck(scope) and not self._arp_probes.cross_mesh:
                 self._expire_by(scope, now + REPROBE_S)
 
     def found_in_use(self, address: Address, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
