@@ -317,12 +317,11 @@ def test_an_idle_mesh_node_probes_its_spares_once(setting):
     assert len(probed(segment)) == segment.config.spare_leases
 
 
-@pytest.mark.parametrize(("quiet_s", "must_wait"), [(REPROBE_S / 2, False), (2 * REPROBE_S, True)])
-def test_a_visitor_costs_a_mesh_two_probes_and_waits_for_one_after_a_quiet_time(quiet_s, must_wait):
+def test_a_visitor_costs_a_mesh_two_probes_and_does_not_wait_after_a_quiet_time():
     segment = Segment(is_mesh_node=True)
-    segment.pass_time(quiet_s)
+    segment.pass_time(2 * REPROBE_S)
     before = len(probed(segment))
-    assert (segment.send(discover(1), wait_s=0) == []) == must_wait
+    assert segment.send(discover(1), wait_s=0)
     segment.pass_time(5)
     (offer,) = segment.replies
     assert (len(probed(segment)) - before, probed(segment).count(offer.address)) == (2, 2)

@@ -15,8 +15,7 @@ A stocked address passes through these stages:
 3. After ``FRESH_S``, its result is *stale*. It is still given out, but *rechecked*: probed again during the offer.
 4. After ``REPROBE_S``, it leaves the stock, and can be probed anew.
 
-A mesh floods each probe. So a mesh node stocks only as many addresses as it has spares, and keeps them beyond
-``REPROBE_S``. The client then waits for the second probe.
+A mesh floods each probe. So a mesh node stocks only as many addresses as it has spares, and omits stage 4.
 """
 
 from __future__ import annotations
@@ -137,9 +136,9 @@ class ProbedAddresses(Component):
             if former is not None and former.expires_at > probed_at:
                 continue  # the address has been leased since its probe, which voids the result
             is_stale = now - probed_at > FRESH_S
-            if now - probed_at > REPROBE_S or (is_stale and not self._arp_probes.can_recheck(scope)):
-                # The result is too old, or a probe during the offer would alarm the client on this link. Without a
-                # noted result, the offer waits for a new probe instead.
+            if is_stale and not self._arp_probes.can_recheck(scope):
+                # On this link, a probe during the offer would alarm the client. Without a noted result, the offer
+                # waits for a new probe instead.
                 return address
             if is_stale and self._arp_probes.sender.room(now):
                 # A host may have been switched on since the probe. Probe again without delaying the offer: the host's
