@@ -110,7 +110,8 @@ class SupplyInspection(Component):
         terms = tuple([self._times.longest_of_s(node, blocks[0], now) for node in (SELF, *self._peers.partners)])
         kind = (terms, components.arbitration.is_off_limits(blocks[0], now))
         rows = components.waits.unmet_with_leases(blocks[0], now)  # of servers that this node's hash ring may lack
-        if unmet := [row.node for row in rows if row.node not in (SELF, *helpers) and not row.has_stopped]:
+        running = [SELF, *helpers]
+        if unmet := [row.node for row in rows if row.node not in running and not row.has_stopped]:
             blocks = [index for index in blocks if not components.placement.was_share_of(unmet, index)]
         claimable = []
         for index in blocks:
