@@ -316,11 +316,13 @@ def test_a_device_is_found_labelled_reserved_and_booted(pair, page):
         expect(page.locator("#change .error")).to_contain_text(why)
         press(page, "Cancel")
     change(page, "Edit reservation", {"address": " 192.168.1.20 ", "boot-file": "rescue.efi"})
+    expect(page.locator("#move")).to_contain_text("moves to the reserved address")
     pair.reboot_into(client, "192.168.1.20")
     assert client.boot_file == "rescue.efi"
     assert "Télé du salon" in pair.shared()
     change(page, "Delete reservation")
-    assert client.id.lower() not in pair.shared().lower()
+    assert "rescue.efi" not in pair.shared()
+    assert "Télé du salon" in pair.shared()
     page.go_back()
     expect(page.get_by_label("Search devices")).to_have_value("salon tele")
 
