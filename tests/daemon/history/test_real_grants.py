@@ -288,6 +288,26 @@ def test_the_length_of_the_last_ack_outlasts_a_crash_of_both_servers(site, asked
     assert ends_at <= lan.periods(asked, 1)[1] <= ends_at + HOUR_S + 3
 
 
+def test_a_short_lease_that_a_restarted_partner_revives_keeps_its_end(site):
+    lan = site(2, lease_s=DAY_S)
+    lan.lease(1, at=0)
+    lan.run_for(DAY_S - 300)
+    renewal = {"ciaddr": lan.held[1], "options": [(c.OPT_LEASE_TIME, LEASE_S)], "to": FIRST_SERVER}
+    assert lan.exchange(c.REQUEST, 1, 0, **renewal).lease_time_s == LEASE_S
+    ends_at = lan.time() + LEASE_S
+    lan.run_for(20)
+    lan.crash(1)
+    lan.run_for(LEASE_S)
+    lan.start(1)
+    lan.stop(1)
+    lan.start(1)
+    lan.crash(0)
+    lan.crash(1)
+    lan.run_for(DAY_S)
+    lan.start(1)
+    assert lan.periods(1, 1)[1] <= ends_at + HOUR_S + 3
+
+
 @pytest.mark.first_case_quick
 @pytest.mark.parametrize("servers", [1, 2])
 def test_renewals_cause_no_commits_for_the_history(tmp_path, monkeypatch, servers):

@@ -190,7 +190,9 @@ class ExpiryAgreement(Component):
             # A KEPT binding's expiry includes a margin for slow clocks. That margin must not become lease time, or
             # replicas would prolong each other's records for ever.
             until = max(until, lease.expires_at - margin_s(lease))
+            last_ack_s = lease.last_ack_s
             self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, until)
+            lease.last_ack_s = last_ack_s  # or the members would take the later expiry for the end of that ACK
             self._publisher.send(lease.address, now)  # the record may be stale, and a third member know of a release
         if was_proposed:
             self._cancel(lease, now)
