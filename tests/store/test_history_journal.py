@@ -79,6 +79,12 @@ def test_the_journal_takes_neither_a_second_copy_nor_the_end_of_nothing(store):
     assert journal_length(store) == 1
 
 
+@pytest.mark.parametrize(("until", "ended_at"), [(-math.inf, 990), (50, 50)], ids=["guessed", "released"])
+def test_a_lease_that_turns_out_to_run_undoes_a_guessed_end(store, until, ended_at):
+    store.commit([entry(10, 900), entry(50, until), entry(40, 990)])
+    assert periods(store) == [(10, ended_at)]
+
+
 def test_a_devices_period_ends_where_the_journal_has_the_next_device(store):
     store.commit([copy(0, 0, 900), entry(500, 2000, LAPTOP)])
     assert periods(store, PHONE) == [(0, 500)]

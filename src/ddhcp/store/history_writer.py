@@ -50,6 +50,9 @@ _SAME_PERIOD: Final = f"{_PERIODS} and began_at between ?2 - {_SAME_EVENT_S} and
 _MAY_RUN: Final = """
 select 1 from past where address = ?1 and +mac = ?2 and (ended_at is null or ended_at > max(heard_at, ?3))
 """
+_DELETE_GUESSED_ENDS: Final = """
+delete from past where address = ? and +rowid < 0 and +mac = ? and began_at >= ? and ended_at < heard_at
+"""
 _EXISTS: Final = f"select 1 from past indexed by past_of_address where ({COLUMNS}) = (?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _IS_IN_JOURNAL: Final = f"""
 select 1 from past where address = ? and +rowid < 0 and +mac = ? and abs(began_at - ?) < {_SAME_EVENT_S}
@@ -98,8 +101,8 @@ class HistoryWriter:
                 final.append(row)
             elif not past.is_since_boot:  # a peer's period; the journal may show that it continues no earlier one
                 _rewrite(db, db.execute(_SAME_PERIOD, (row.address, row.began_at)), [row])
-            elif _is_news(db, row, is_copy=past.began_at is not None):
-                db.execute(_APPEND, _values(row))
+            else:
+                _append(db, row, is_copy=past.began_at is not None)
         _merge(db, final)
         for kept_since in (change.kept_since for change in changes if change.past is None):
             if db.execute("select 1 from past where rowid < 0 and +heard_at < ?", (kept_since,)).fetchone():
@@ -128,13 +131,18 @@ def _row_of(past: StoredPast, to_wall: float) -> HistoryRow:
     return HistoryRow(past.address, past.mac, began_at, at, shifted(past.until, to_wall), *details)
 
 
-def _is_news(db: sqlite3.Connection, row: HistoryRow, *, is_copy: bool) -> bool:
-    """Return whether a row is worth a place in the journal. Peers would else copy the same rows back and forth."""
-    if is_copy:
-        return not db.execute(_IS_IN_JOURNAL, (*_values(row)[:5], row.is_closed)).fetchone()
-    if row.is_end_mark:
-        return bool(db.execute(_MAY_RUN, (row.address, row.mac, row.began_at)).fetchone())
-    return not db.execute(_EXISTS, _values(row)).fetchone()  # a lease is stored again once a replica has it
+def _append(db: sqlite3.Connection, row: HistoryRow, *, is_copy: bool) -> None:
+    """Add a row to the journal, if it says anything new."""
+    subject = row.address, row.mac, row.began_at
+    if is_copy:  # peers would copy the same rows back and forth
+        is_new = not db.execute(_IS_IN_JOURNAL, (*_values(row)[:5], row.is_closed)).fetchone()
+    elif row.is_end_mark:
+        is_new = bool(db.execute(_MAY_RUN, subject).fetchone())
+    else:
+        db.execute(_DELETE_GUESSED_ENDS, subject)  # the lease runs, so an outdated record has seemed to end it
+        is_new = not db.execute(_EXISTS, _values(row)).fetchone()  # a lease is stored again once a replica has it
+    if is_new:
+        db.execute(_APPEND, _values(row))
 
 
 def _merge(db: sqlite3.Connection, rows: Iterable[HistoryRow]) -> None:
