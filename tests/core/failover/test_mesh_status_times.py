@@ -133,7 +133,7 @@ def test_the_status_names_when_a_spare_block_opens(then, verdict):
 @pytest.mark.slow
 def test_a_block_whose_claim_has_expired_shows_when_it_opens():
     mesh, address = lose_with_a_spare_block(HOUR_S)
-    mesh.run_for(HOUR_S)
+    mesh.run_for(1.2 * HOUR_S)
     opens_at = mesh.now + mesh.nodes[1].inspect.block_at(address, mesh.now).timeout_s
     mesh.run_until(max(mesh.now, opens_at - 90))
     fill(mesh)

@@ -8,7 +8,7 @@ from ddhcp.core import events as e
 from ddhcp.core.membership.subnet_exchange import FEW_PEERS
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
-from ddhcp.core.state.blocks import ZERO_ID
+from ddhcp.core.state.blocks import MAX_TIMEOUT_S, ZERO_ID
 from ddhcp.swarm.constants import CAN_ECONOMISE
 from support.mesh_edits import SHORT_S, SIZE, fill, lived_in, reload, renew, restart, restart_cleanly, timer_s
 from support.virtual_mesh import MESH, VirtualMesh
@@ -163,7 +163,7 @@ def test_devices_that_sleep_on_a_lowered_lease_time_withhold_only_their_own_addr
     edit(mesh, lease_time_s=SHORT_S)
     mesh.run_for(SHORT_S)
     mesh.stopped.add(0)
-    outwait(mesh)
+    mesh.run_for(2 * MAX_TIMEOUT_S)  # the claim of its spare block dates from before the edit
     assert fill(mesh) == SIZE - 8
 
 
