@@ -185,5 +185,5 @@ def test_a_mark_without_an_end_is_an_error() -> None:
 def test_the_pages_have_one_place_for_every_section() -> None:
     text = "".join(page.read_text() for page in PAGES)
     assert all(text.count(MARK.format(name)) == 1 for name in SECTIONS)
-    by_other_commands = ["mesh", "mesh sizes", "visitors", "mesh writes", "aged mesh writes"]
+    by_other_commands = ["mesh", "air", "mesh sizes", "visitors", "mesh writes", "aged mesh writes"]
     assert text.count(END) == len([*SECTIONS, *by_other_commands])

@@ -11,6 +11,7 @@ import pytest
 
 from ddhcp.console.durations import read_seconds
 from ddhcp.core.safeguards import Safeguard
+from ddhcp.setup.arguments import build_parser
 from ddhcp.setup.first_policy import MESH_LEASE_TIME
 from ddhcp.sim import evaluate
 from ddhcp.sim.evaluation.central import CentralServer
@@ -23,6 +24,7 @@ from ddhcp.sim.evaluation.ordinary_day import OrdinaryDay, day
 from ddhcp.sim.evaluation.readme import AIR_MARK, END, MARK, fill_air, fill_readme
 from ddhcp.sim.evaluation.scenarios import SCENARIOS
 from ddhcp.sim.evaluation.traffic import Traffic
+from support.mesh_guide import command
 
 GRID = Grid(
     lived_in_nodes=2, sizes=[2], losses=[0.0, 0.1], kinds=list(KINDS), seeds=[1, 2, 3], clients=2,
@@ -286,7 +288,9 @@ def test_the_contenders_have_the_settings_of_their_deployment() -> None:
     found = {(run.kind, run.has_key, run.setup().block_timeout_s, run.setup().devices) for run in runs}
     assert found == {("ours", True, 60, "mixed"), ("mixed", False, 300, "mixed"), ("classic", False, 300, "mixed")}
     recipe_s = read_seconds(MESH_LEASE_TIME)
-    assert {(run.has_disks, run.setup().lease_s) for run in runs} == {(True, recipe_s), (False, 300)}
+    recipe_bits = build_parser().parse_args(command("ddhcp init --mesh").split()[1:]).block_bits
+    found = {(run.has_disks, run.setup().lease_s, run.setup().block_bits) for run in runs}
+    assert found == {(True, recipe_s, recipe_bits), (False, 300, 2)}
 
 
 @pytest.mark.slow

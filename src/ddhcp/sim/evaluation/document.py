@@ -118,9 +118,10 @@ are a model of the C daemon; ddhcp's run the daemon's core, without management m
 `make evaluation` writes this page, and no figure depends on the machine. `bench/RESULTS.md` has the counts of
 real daemons.
 
-* All nodes have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), and {clients} devices each. Two fifths of
-  the devices are [models](simulator.md#phones) of Android phones, and two fifths of iPhones. No real phone was tried.
-* Meshes of ddhcp alone have a key. With disks, they also have the lease time of `ddhcp init --mesh`.
+* All nodes have `-t 15`, and {clients} devices each. Two fifths of the devices are
+  [models](simulator.md#phones) of Android phones, and two fifths of iPhones. No real phone was tried.
+* Meshes of ddhcp alone have a key. With disks, they have the lease time and the `-b 3` of the
+  [mesh guide](../how-to/mesh.md). All others have `-b 2`.
 * Classic and mixed meshes have `-B 300`, as in Gluon's package of ddhcpd. Their nodes have no disks. After a boot,
   ddhcpd then listens for five minutes before it leases.
 * Unless stated, the pool is the power of two nearest to four times the devices and spare leases.

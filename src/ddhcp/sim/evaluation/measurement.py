@@ -18,7 +18,7 @@ from ...setup.first_policy import MESH_LEASE_TIME
 from ..memory import uncollected
 from ..observer import Violation
 from ..phone_models import MIXED
-from .mesh import GLUON_BLOCK_TIMEOUT_S, Run
+from .mesh import GLUON_BLOCK_BITS, GLUON_BLOCK_TIMEOUT_S, Run
 from .scenarios import SCENARIOS
 
 RECIPE_PREFIX_LEN = 17  # the pool of the mesh guide's recipe
@@ -40,6 +40,7 @@ class Contender:
     lease_s: int
     block_timeout_s: int
     has_disks: bool = False
+    block_bits: int = GLUON_BLOCK_BITS
 
     @property
     def title(self) -> str:
@@ -51,7 +52,7 @@ class Contender:
         return all(getattr(run, name) == value for name, value in vars(self).items() if name != "name")
 
 
-RECIPE = Contender("ddhcp with disks", "ours", RECIPE_LEASE_S, DEFAULT_BLOCK_TIMEOUT_S, has_disks=True)
+RECIPE = Contender("ddhcp with disks", "ours", RECIPE_LEASE_S, DEFAULT_BLOCK_TIMEOUT_S, has_disks=True, block_bits=3)
 DISKLESS = Contender("ddhcp without disks", "ours", GLUON_LEASE_S, DEFAULT_BLOCK_TIMEOUT_S)
 CLASSIC = Contender("ddhcpd (model)", "classic", GLUON_LEASE_S, GLUON_BLOCK_TIMEOUT_S)
 CLASSIC_DEFAULT = replace(CLASSIC, block_timeout_s=DEFAULT_BLOCK_TIMEOUT_S)
@@ -128,6 +129,7 @@ class Grid:
             pool_prefix_len=pool_prefix_len,
             lease_s=contender.lease_s,
             block_timeout_s=contender.block_timeout_s,
+            block_bits=contender.block_bits,
         )
 
     def _headlines(self, seed: int) -> Iterator[Cell]:

@@ -28,6 +28,7 @@ from .traffic import Traffic
 
 KINDS = {"ours": 0.0, "classic": 1.0, "mixed": 0.5}  # the share of classic nodes
 GLUON_BLOCK_TIMEOUT_S = 300  # with which Gluon's package starts ddhcpd
+GLUON_BLOCK_BITS = 2  # also the default of --mesh
 CLIENTS_PER_NODE = 4
 POOL_FACTOR = 4  # the pool is about this many times as large as needed
 BOOT_S = 60.0  # within which the nodes start
@@ -63,6 +64,7 @@ class Run:
     pool_prefix_len: int | None = None
     lease_s: int = 300
     block_timeout_s: int = DEFAULT_BLOCK_TIMEOUT_S
+    block_bits: int = GLUON_BLOCK_BITS
     older: str | None = None
     older_share: float = 0.5
     violations: list[Violation] | None = None
@@ -75,7 +77,7 @@ class Run:
             clients=self.clients * self.nodes,
             classic=KINDS[self.kind],
             pool_prefix_len=self.pool_prefix_len or 32 - round(math.log2(POOL_FACTOR * need)),
-            block_bits=2,
+            block_bits=self.block_bits,
             block_timeout_s=self.block_timeout_s,
             lease_s=self.lease_s,
             devices=self.devices,
