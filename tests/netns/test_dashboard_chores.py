@@ -359,6 +359,21 @@ def test_a_device_is_denied_released_allowed_and_found_in_the_history(pair, page
     pair.reboot(client)
 
 
+def test_a_phone_that_is_denied_stays_denied_under_its_next_mac_address(pair, page):
+    phone = pair.lease("Pixel-8")
+    reservation = f'[[reservation]]\nmac = "{phone.id}"\ncalled = "Pixel-8"\n'
+    pair.attic.run(f"echo '{reservation}' >/tmp/phone.toml; ddhcpctl config merge /tmp/phone.toml")
+    later = pair.lease("Pixel-8")
+    pair.wait_for("devices/Pixel-8", later.id)
+    go(page, "devices/Pixel-8")
+    change(page, "Deny")
+    pair.settle()
+    assert not pair.switch.lease([Client("Pixel-8")], 2)
+    change(page, "Allow")
+    pair.lease("Pixel-8")
+    change(page, "Delete settings")
+
+
 def test_a_spreadsheet_is_imported_and_exported(pair, page, tmp_path):
     client, file = Client(), tmp_path / "devices.csv"
     go(page, "devices")

@@ -71,9 +71,11 @@ export async function reserve(device, { isFurther = false } = {}) {
   });
 }
 
+const DENIAL = "No server will grant or renew a lease for it. It can use its current address until that lease expires.";
+
 export const deny = (mac) => openChange({
   title: "Deny a device",
-  help: "No server will grant or renew a lease for it. It can use its current address until that lease expires.",
+  help: DENIAL,
   fields: () => html`<${Input} label=${mac.startsWith("id:") ? "Client identifier" : "MAC address"} name="mac" defaultValue=${mac} required placeholder="02:00:5e:10:00:01" />`,
   isReady: Boolean(mac),
   request: (data) => ({ method: "PUT", path: `denied/${encodeURIComponent(data.get("mac").trim())}` }),
@@ -88,6 +90,16 @@ const allow = (mac) => openChange({
   request: () => ({ method: "DELETE", path: `denied/${mac}` }),
   action: "Allow",
   done: "Device allowed.",
+});
+
+// A device that its reservation knows by name may change its MAC address, so the reservation itself is denied.
+const setDenial = (device, { key }, action) => openChange({
+  title: `${action} ${deviceName(device)}`,
+  help: `This holds whichever MAC address the device has. ${action === "Deny" ? DENIAL : ""}`,
+  request: () => entryRequest({ form: "reservation", key, values: { deny: action === "Deny" ? "true" : "" } }),
+  action,
+  isDestructive: action === "Deny",
+  done: action === "Deny" ? "Device denied." : "Device allowed.",
 });
 
 // Outside a reservation, only a MAC address can have a label. A reservation may list a former one of the device.
@@ -241,8 +253,13 @@ export function History({ subject, at = "", title = "History" }) {
     <//>`;
 }
 
-function DenyOrAllow({ device }) {
+function DenyOrAllow({ device, entries }) {
   if (device.on_deny_list) return html`<${Action} run=${() => allow(device.mac)}>Allow<//>`;
+  const called = entries.find(({ values }) => values.called);
+  if (called) {
+    const action = called.values.deny === "true" ? "Allow" : "Deny";
+    return html`<${Action} run=${() => setDenial(device, called, action)}>${action}<//>`;
+  }
   if (device.state === "denied" && isByClientId(device)) return html`<${Action} run=${() => allow(device.id)}>Allow<//>`;
   return html`<${Action} run=${() => deny(device.id)}>Deny<//>`;
 }
@@ -263,7 +280,7 @@ export function Device({ subject, query }) {
       ${isIdentified(device) && !device.is_local && own.data && html`<${Action} run=${() => setName(device, own.data)}>Set name<//>`}
       ${device?.mac && html`
         <${Action} run=${() => setLabel(device, own.data?.version)}>Label<//>
-        <${DenyOrAllow} device=${device} />`}
+        ${own.data && html`<${DenyOrAllow} device=${device} entries=${own.data.entries} />`}`}
     <//>
     <${Loading} ...${loaded} />
     <div class="columns">
