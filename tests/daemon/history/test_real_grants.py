@@ -206,6 +206,25 @@ def test_a_renewal_at_the_partner_just_before_the_clock_is_set_is_recorded(site)
     assert lan.periods(lan.alone(1), 1, fields=["heard_at"]) == about(renewed_at)
 
 
+def test_a_replica_that_an_unset_clock_has_prolonged_hides_no_renewal(site):
+    lan = site(2)
+    lan.lease(1, at=0)
+    lan.run_for(300)
+    lan.prolong(1)
+    lan.run_for(30)
+    lan.crash(0)
+    lan.crash(1)
+    lan.run_for(NIGHT_S)
+    for number in (0, 1):
+        lan.power_on(number, -NIGHT_S)
+    lan.start(0, 1)
+    for number in (0, 1):
+        lan.set_clock(number)
+    renewed_at = lan.prolong(1)
+    lan.run_for(30)
+    assert lan.periods(lan.alone(1), 1)[2:] == about(renewed_at, None)
+
+
 def test_a_copy_from_a_board_whose_clock_is_unset_gets_the_right_times(site):
     lan = site(2)
     lan.crash(0)
@@ -270,7 +289,7 @@ def test_turning_the_history_on_at_a_restart_begins_the_periods_then(site):
     assert lan.periods(0, 1) == about(started_at, None)
 
 
-@pytest.mark.parametrize("asked", [0])
+@pytest.mark.parametrize("asked", [0, 1])
 @pytest.mark.parametrize("wanted_s", [[DAY_S, LEASE_S], [DAY_S, LEASE_S, DAY_S]], ids=["shortened", "long again"])
 def test_the_length_of_the_last_ack_outlasts_a_crash_of_both_servers(site, asked, wanted_s):
     lan = site(2, lease_s=DAY_S)

@@ -269,13 +269,19 @@ class RecordMerger(Component):
             return
         if not was_running:
             self._agreement.on_client_returned(lease, expires_at, now)
+        was_shortened = lease.shortened_end() is not None
+        acked_at = lease.last_ack_at
         _copy_ack(lease, record, now)
         has_new_stamp = lease.state is not DECLINED and self._order.learn(lease, record, sender)
+        # The lease history follows the stored rows. A row says nothing of a renewal if it is of a longer lease, or from
+        # before the start: a clock that was behind then has prolonged it.
+        is_first_ack = acked_at < self._context.started_at and acked_at + ROUNDING_S < lease.last_ack_at
+        must_save = has_new_stamp or is_first_ack or was_shortened or lease.shortened_end() is not None
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
         is_expiry_known = expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant
         if was_running and is_expiry_known:
             self._doubt_place(lease, record, granted_at)
-            if has_new_stamp:
+            if must_save:
                 self._publisher.save(lease.address)
             return
         if was_running and is_later_grant and record.term_s < lease.term_s:
@@ -287,7 +293,7 @@ class RecordMerger(Component):
         is_covered = lease.is_covered(record.remaining_s)  # the stored row allows for this renewal, and needs no write
         if lease.state is LEASED and not is_covered:
             lease.cover(max(record.remaining_s, lease.granted_s), self._slack_s(record))
-        if has_new_stamp or not is_covered:
+        if must_save or not is_covered:
             self._publisher.save(lease.address)
 
     def _follow_lowered_term(self, lease: Lease, record: AddressRecord, granted_at: float, expires_at: float) -> None:
