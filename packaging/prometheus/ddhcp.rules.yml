@@ -367,6 +367,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Lease store replaced"
           description: "The lease store was corrupt at startup, less than a day ago, and no partner has restored its leases. Start the partner, and check the disk."
+      - alert: DdhcpHistoryDamaged
+        expr: ddhcp_problem{name="history-damaged"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Lease history damaged"
+          description: "The lease history was found damaged less than a day ago, and since the start. No lease was lost. Check the disk."
       - alert: DdhcpRebuilding
         expr: ddhcp_problem{name="rebuilding"} == 1
         for: 5m

@@ -25,9 +25,12 @@ from bench.network import CLIENTS_END, inside, realms
 
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
+from ddhcp.core.effects import SavePast
+from ddhcp.core.records import StoredPast
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.system.clock import boot_time
 from ddhcp.testbed.waiting import wait_until
+from support.stores import committed
 
 pytestmark = pytest.mark.netns
 
@@ -238,6 +241,22 @@ def test_a_database_lost_at_runtime_is_recreated(site: Site, damage: Callable[[P
     wait_until(lambda: addresses(path) > NEW, PATIENCE_S, "the earlier leases in the new file")
     site.tally.set_aside = 0
     assert site.has_all_leases()
+
+
+@pytest.mark.slow
+def test_the_status_says_what_a_damaged_history_has_lost(disk: Path) -> None:
+    path = disk / "leases.sqlite"
+    committed(path, SavePast(StoredPast(1, b"device", 1.7e9, 1.7e9 + 60), 0.0))
+    with contextlib.closing(sqlite3.connect(path)) as db:
+        (page,) = db.execute("select rootpage from sqlite_schema where name = 'past'").fetchone()
+    with open(path, "r+b") as file:
+        file.seek((page - 1) * 4096)
+        file.write(bytes(4096))
+    with realms(), daemon(disk, "-L", "-s", "40"):
+        wait_until(lambda: is_up(disk / "ctl"), PATIENCE_S, "the daemon")
+        ctl = [Path(sys.executable).with_name("ddhcpctl"), "-C", disk / "ctl", "status", "--json"]
+        assert b"has lost 1 entry from between 2023-11" in subprocess.run(ctl, capture_output=True, check=False).stdout
+        assert "history-damaged" in (disk / "log").read_text()
 
 
 @pytest.mark.slow

@@ -34,7 +34,7 @@ from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
 from .core_config import network_mismatches, network_warnings, on_batman
 from .effect_runner import ONLY_RENEWALS, EffectRunner
-from .health.daemon_checks import DaemonState
+from .health.daemon_checks import REPLACED_WITHIN_S, DaemonState
 from .health.dashboards import forwarded_dashboards
 from .health.miswiring import wiring_findings
 from .health.status import Health
@@ -140,6 +140,8 @@ class Parts:
         self.store = store
         self.stored = store.load()
         self._was_store_corrupt = self.stored.set_aside is not None
+        self._history_loss: str | None = None
+        self._history_lost_at = 0.0
         self.shared_config = config
         self._counters = dict.fromkeys(_COUNTERS, 0)
         self.guard = ExceptionGuard(log, self._counters)
@@ -268,6 +270,8 @@ class Parts:
     def on_history_loss(self, loss: str) -> None:
         """Report what a damaged store has cost the lease history, and copy the peers' histories again."""
         self.log.write(logging.ERROR, "history-damaged", {"lost": loss})
+        self._history_loss = loss
+        self._history_lost_at = boot_time()
         self._history.backfill.start_over()
 
     def stop(self, reason: str, now: float) -> None:
@@ -333,6 +337,7 @@ class Parts:
             only_renews=runner.store_error == ONLY_RENEWALS,
             is_broken=self.guarded.is_broken,
             was_store_corrupt=self._was_store_corrupt,
+            history_loss=self._history_loss if boot_time() < self._history_lost_at + REPLACED_WITHIN_S else None,
             uptime_s=boot_time() - self._began_at,
             hooks_dropped=self.hooks.dropped_recently() if self.hooks is not None else 0,
             hook_error=self.hooks.error if self.hooks is not None else None,

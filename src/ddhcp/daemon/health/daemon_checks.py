@@ -64,6 +64,7 @@ class DaemonState:
     http_file_errors: tuple[str, ...] = ()
     client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
     is_simulated: bool = False
+    history_loss: str | None = None  # what damage has cost the lease history, for ``REPLACED_WITHIN_S``
     forwarded_dashboards: Mapping[str, str] = field(default_factory=dict)  # URLs by node name, in ``network-test play``
 
     @property
@@ -184,6 +185,12 @@ def _store(daemon: DaemonState, partners: list[ReplicaPeerView]) -> Iterable[Fin
             "rebuilding",
             "After an internal error this server serves nobody until it has read its lease store again. If that lasts, "
             "check the disk; the log has the cause.",
+        )
+    if daemon.history_loss is not None:
+        yield finding(
+            "history-damaged",
+            f"The store was damaged, and its lease history has lost {daemon.history_loss}. No lease was lost. "
+            "Check the disk.",
         )
     if daemon.scarce_disk_bytes is not None:
         yield finding(

@@ -490,6 +490,13 @@ STATUS_FINDINGS: Final = (
         Impact.WRONG_ANSWERS,
     ),
     FindingType(
+        "history-damaged",
+        "Lease history damaged",
+        "The lease history was found damaged less than a day ago, and since the start. No lease was lost.",
+        "Check the disk.",
+        Impact.NONE,
+    ),
+    FindingType(
         "rebuilding",
         "Internal error",
         "After an internal error, this server waits to read its lease store again.",
