@@ -432,5 +432,5 @@ def _of_holder(reply: replies.History, lease: replies.Lease) -> replies.History:
 
 def _periods(rows: Iterable[Past]) -> list[Past]:
     """Return the rows without duplicates, newest first."""
-    unique = {(past["address"], past["mac"], past["began_at"], past["ended_at"]): past for past in rows}
+    unique = {(past["address"], past["mac"], past["began_at"]): past for past in rows}
     return sorted(unique.values(), key=lambda row: -row["began_at"])
