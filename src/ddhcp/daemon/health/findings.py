@@ -54,7 +54,7 @@ class FindingType:
     lacks_remedy: bool = False  # an occurrence's text may lack a remedy, so the status entry appends ``remedy``
     names_clients: bool = False  # the alert includes the occurrence's ``example``, which names clients
     dashboard_page: DashboardPage | None = None
-    heading: str = ""  # shown instead of a ``title`` that stays only because filters of alerts expect it
+    heading: str = ""  # shown instead of a ``title`` that stays in the status only because programs expect it
 
 
 LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down", "block-size-differs")
