@@ -308,9 +308,9 @@ def test_the_length_of_the_last_ack_outlasts_a_crash_of_both_servers(site, asked
 
 
 def test_a_short_lease_that_a_restarted_partner_revives_keeps_its_end(site):
-    lan = site(2, lease_s=DAY_S)
+    lan = site(2, lease_s=2 * HOUR_S)
     lan.lease(1, at=0)
-    lan.run_for(DAY_S - 300)
+    lan.run_for(2 * HOUR_S - 300)
     renewal = {"ciaddr": lan.held[1], "options": [(c.OPT_LEASE_TIME, LEASE_S)], "to": FIRST_SERVER}
     assert lan.exchange(c.REQUEST, 1, 0, **renewal).lease_time_s == LEASE_S
     ends_at = lan.time() + LEASE_S
