@@ -206,6 +206,26 @@ def test_a_renewal_at_the_partner_just_before_the_clock_is_set_is_recorded(site)
     assert lan.periods(lan.alone(1), 1, fields=["heard_at"]) == about(renewed_at)
 
 
+def test_a_stored_release_that_an_unset_clock_has_moved_does_not_end_the_next_lease(site):
+    lan = site(2, lease_s=HOUR_S)
+    lan.lease(1, at=0)
+    lan.alone(0)
+    lan.give_back(1, at=0)
+    lan.crash(0)
+    lan.start(1)
+    lan.run_for(200)
+    lan.lease(1, at=1)
+    lan.run_for(300)
+    lan.power_on(0, -EPOCH)
+    lan.start(0)
+    lan.stop(0)
+    lan.start(0)
+    lan.set_clock(0)
+    lan.run_for(30)
+    now = int(lan.time())
+    assert [len(lan.history(number, dotted(lan.held[1]), at=now - 5)) for number in (0, 1)] == [1, 1]
+
+
 def test_a_replica_that_an_unset_clock_has_prolonged_hides_no_renewal(site):
     lan = site(2)
     lan.lease(1, at=0)

@@ -65,11 +65,13 @@ class HistoryRecorder:
         self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()
         self._to_wall = time.time() - clock()
         self._resumed_at = -math.inf  # after a pause of the machine, which hides when the earlier ACKs were
+        self._started_at = -math.inf
         self._prune_at = math.inf
         self._predating = LeaseScan(node)  # of the leases that were running when the history was turned on
 
     def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
         """Set the retention time after the store is loaded. ``has_history``: an earlier run has left entries."""
+        self._started_at = now
         if has_history:
             self.retention_s = retention_s
             self._prune_at = now
@@ -135,7 +137,7 @@ class HistoryRecorder:
         for lease in {row.lease.address: row.lease for row in rows if isinstance(row, SaveLease)}.values():
             ack = self._node.inspect.last_ack(lease)
             if lease.state != "leased":
-                rows.append(self._of_end(lease, ack))
+                rows += self._of_end(lease, ack)
             elif ack is not None and ack[0] >= self._resumed_at:  # a lease is also stored again after a restart
                 rows.append(self._of_ack(lease, *ack))
 
@@ -224,8 +226,8 @@ class HistoryRecorder:
         )  # fmt: skip
         return self._granting(past)
 
-    def _of_end(self, lease: StoredLease, ack: tuple[float, float] | None) -> SavePast:
-        """Return the entry for a lease that is over.
+    def _of_end(self, lease: StoredLease, ack: tuple[float, float] | None) -> list[SavePast]:
+        """Return the entry for a lease that is over here, unless its device may still have it.
 
         The end is exact only at the node that has received the release, or has seen the lease run out. Any other may
         hear of it much later.
@@ -233,16 +235,18 @@ class HistoryRecorder:
         now = self._clock()
         ending = partial(self._ending, lease.address, self._holder(lease))
         acked_at, ends_at = ack or (-math.inf, math.inf)
-        if lease.released_at is not None:
-            return ending(min(ends_at, max(acked_at, lease.released_at)), is_exact=True)
-        if now < ends_at:
-            return ending(now, is_exact=ack is not None and lease.state == "released")
-        # If the address was held for longer, a partner may have renewed the lease just before a crash.
-        is_on_time = now <= acked_at + with_margin_s(ends_at - acked_at) + 2 * ROUNDING_S
-        is_shortened = ends_at - acked_at < lease.term_s - ROUNDING_S
-        if is_on_time or is_shortened:
-            return ending(ends_at, is_exact=lease.state == "expired")
-        return ending(now, is_exact=False)
+        # An earlier release is recorded already, and an unset clock may have moved its stored time.
+        if lease.released_at is not None and lease.released_at > self._started_at:
+            return [ending(min(ends_at, max(acked_at, lease.released_at)), is_exact=True)]
+        if ends_at <= now:
+            # If the address was held for longer, a partner may have renewed the lease just before a crash.
+            is_on_time = now <= acked_at + with_margin_s(ends_at - acked_at) + 2 * ROUNDING_S
+            is_shortened = ends_at - acked_at < lease.term_s - ROUNDING_S
+            if is_on_time or is_shortened:
+                return [ending(ends_at, is_exact=lease.state == "expired")]
+        if lease.state == "kept":  # the replicas have yet to agree that no grant has followed
+            return []
+        return [ending(now, is_exact=ack is not None and lease.state == "released")]
 
     def _granting(self, past: StoredPast) -> SavePast:
         now = self._clock()
