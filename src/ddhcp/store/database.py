@@ -43,7 +43,6 @@ _MIN_FREE_FACTOR = 16  # preallocate only if this multiple of the size is free
 _TIGHT_LOG_PAGES = 64  # between checkpoints while space is low, so that the log need not grow
 _FILE_MODE = 0o600
 _CORRUPTION = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
-_SIDE_FILES = ("-wal", "-shm")
 # What the writer needs to take a store over: the path, the pool, the offset of its timestamps from boot time, and
 # whether that offset is recorded for this boot.
 Handover = tuple[str, PoolRow | None, float, bool]
@@ -416,7 +415,7 @@ class SqliteStore:
         self.disconnect()
         aside = self._aside()
         self.path.rename(aside)
-        for suffix in _SIDE_FILES:
+        for suffix in stored_files.SQLITE_SUFFIXES:
             with contextlib.suppress(FileNotFoundError):
                 Path(f"{self.path}{suffix}").rename(f"{aside}{suffix}")
         return aside

@@ -50,7 +50,7 @@ def rescue(path: Path, aside: Path | None = None) -> str | None:
         with suppress(OSError):  # FAT has no links
             if aside is not None:
                 os.link(path, aside)
-        for suffix in ("-wal", "-shm"):
+        for suffix in stored_files.SQLITE_SUFFIXES:
             Path(f"{path}{suffix}").unlink(missing_ok=True)
         rename(fresh, path)
     finally:

@@ -38,6 +38,8 @@ RESCUED = StoredFile(".rescued", is_durable=True, backup=None)  # about to repla
 SPARE_LOG = StoredFile(".spare-wal", is_durable=False, backup=None)  # holds space on a full disk (disk_space.py)
 SPARE_INDEX = StoredFile(".spare-shm", is_durable=False, backup=None)  # likewise
 
+SQLITE_SUFFIXES = ("-wal", "-shm")  # of the files that SQLite itself keeps beside a database
+
 ALL = (
     LEASES,
     CONFIG,

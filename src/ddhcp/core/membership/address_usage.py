@@ -213,7 +213,7 @@ class AddressUsage(Component):
         if self._block_moves != self._leases.block_moves:
             return context.link_up_at  # at once, so that ``run`` notes the change
         if self._leases.usage_version != self._sent_version:  # a count has changed
-            return max(context.link_up_at, max(self._sent_at + gap_s, self._gathers_since + self._quiet_gap_s()))
+            return max(context.link_up_at, self._sent_at + gap_s, self._gathers_since + self._quiet_gap_s())
         full_report_at = self._full_report_at if self._sent else math.inf
         return min(max(self._report_moves_at, self._sent_at + gap_s), full_report_at)
 

@@ -89,11 +89,6 @@ class ArpProbes(Component):
     def __len__(self) -> int:
         return len(self._in_progress)
 
-    @property
-    def cross_mesh(self) -> bool:
-        """Whether probes may cross a mesh, which floods each of them and loses some."""
-        return self._context.config.is_mesh_node or self._context.config.expects_mesh
-
     def can_probe_scope(self, scope: ScopeNumber) -> bool:
         """Return whether the addresses of a scope can be probed by ARP now."""
         return self._is_enabled and bool(self.links.get(scope)) and len(self._in_progress) < MAX_PROBES
@@ -200,8 +195,8 @@ class ArpProbes(Component):
             del self._last_clients[address]
         for link in links:
             self.sender.add(link, address, is_idle=is_idle)
-        # A static host's address is tried again after each quarantine, until its probes are lost. So ask that host too.
-        host = self._termination.last_conflict(address) if self.cross_mesh else b""
+        # A static host's address is tried again after each quarantine, until a mesh loses its probes. So ask that host.
+        host = self._termination.last_conflict(address) if self._sharing.is_set_up_for_mesh else b""
         asked = self.links.get(scope, ()) if host else ()
         for link in asked:
             self.sender.ask_device(link, address, host)
