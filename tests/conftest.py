@@ -13,6 +13,7 @@ from unittest import mock
 
 import hypothesis
 import pytest
+from pyroute2 import NetlinkError
 
 from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
@@ -79,6 +80,8 @@ def make_mesh(isolated: None) -> Iterator[Callable[[int], Mesh]]:
     """Yield a factory for one mesh with the given number of realms; close the mesh on teardown."""
     made: list[Mesh] = []
     forwarding = {path: path.read_text() for path in Path("/proc/sys/net").glob("ipv?/conf/all/forwarding")}
+    with Netlink() as netlink:
+        before = netlink.links()
 
     def make(realms: int) -> Mesh:
         made.append(Mesh(realms))
@@ -89,6 +92,12 @@ def make_mesh(isolated: None) -> Iterator[Callable[[int], Mesh]]:
         for path in sorted([*mesh.network.state.glob("node*.log"), *mesh.network.state.glob("clients/*/log")]):
             print(f"--- {path}\n{path.read_text(errors='replace')}")  # pytest shows it if the test failed
         mesh.close()
+    # The kernel removes a namespace some time later. Until then, a test's own cables to it would keep their names.
+    with Netlink() as netlink:
+        for link in netlink.links().values():
+            if link.name not in before:
+                with contextlib.suppress(NetlinkError):  # it has gone meanwhile
+                    netlink.delete(link.index)
     for path, value in forwarding.items():  # later tests in this process share the network namespace
         if path.read_text() != value:
             path.write_text(value)
