@@ -26,13 +26,14 @@ class PoolSharing:
     @property
     def is_shared(self) -> bool:
         """Whether other places need blocks of the pool, now or once they start. Partners can be one place of a mesh."""
-        expects_others = self.is_set_up_for_mesh or self._context.config.has_registry
-        return (expects_others and not self._has_partner) or self.knows_other_place
+        expects_sites = self._context.config.has_registry and not self._has_partner
+        return self.expects_mesh or expects_sites or self.knows_other_place
 
     @property
-    def is_set_up_for_mesh(self) -> bool:
-        """Whether the configuration alone points to a mesh, whichever peers this node has met."""
-        return self._context.config.is_mesh_node or self._context.config.expects_mesh
+    def expects_mesh(self) -> bool:
+        """Whether the configuration points to a mesh, and no failover partner says otherwise."""
+        config = self._context.config
+        return (config.is_mesh_node or config.expects_mesh) and not self._has_partner
 
     @property
     def knows_other_place(self) -> bool:

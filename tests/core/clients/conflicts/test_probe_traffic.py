@@ -14,6 +14,7 @@ from ddhcp.core.clients.conflicts.probed_addresses import MIN_STOCK, REPROBE_S
 from ddhcp.core.policy import Conflicts, Network, Policy, Probe, Subnet
 from ddhcp.dhcp import constants as c
 from support.segment import SERVER, SERVER_MAC, Segment, address, discover, mac, request, say
+from support.virtual_lan import VirtualLan
 
 POOL = Pool(address("10.0.0.0"), 16, 32)
 PRINTER, ANYBODY = b"\x02\xee\0\0\0\1", b"\xff" * 6
@@ -315,6 +316,23 @@ def test_an_idle_mesh_node_probes_its_spares_once(setting):
     segment = Segment(**{setting: True})
     segment.pass_time(5 * REPROBE_S)
     assert len(probed(segment)) == segment.config.spare_leases
+
+
+def test_a_pair_whose_flags_look_like_a_meshs_probes_as_any_pair_does():
+    def probes(**settings):
+        class Pair(VirtualLan):
+            def _perform(self, number, effect):
+                sent.extend([effect] * isinstance(effect, f.ProbeAddress))
+                super()._perform(number, effect)
+
+        sent = []
+        pair = Pair(**settings)
+        pair.run_for(REPROBE_S)
+        sent.clear()
+        pair.run_for(2 * REPROBE_S)
+        return len(sent)
+
+    assert probes(expects_mesh=True) == probes() > 0
 
 
 def test_a_visitor_costs_a_mesh_two_probes_and_does_not_wait_after_a_quiet_time():

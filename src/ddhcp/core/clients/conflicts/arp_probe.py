@@ -196,7 +196,7 @@ class ArpProbes(Component):
         for link in links:
             self.sender.add(link, address, is_idle=is_idle)
         # A static host's address is tried again after each quarantine, until a mesh loses its probes. So ask that host.
-        host = self._termination.last_conflict(address) if self._sharing.is_set_up_for_mesh else b""
+        host = self._termination.last_conflict(address) if self._sharing.expects_mesh else b""
         asked = self.links.get(scope, ()) if host else ()
         for link in asked:
             self.sender.ask_device(link, address, host)

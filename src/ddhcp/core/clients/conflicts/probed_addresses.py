@@ -94,8 +94,11 @@ class ProbedAddresses(Component):
         self._next_batch = Timers()
         self._expiries = Timers()
         self._is_enabled = self._context.config.policy.conflicts.probe is Probe.ALWAYS
-        least = 1 if self._sharing.is_set_up_for_mesh else MIN_STOCK
-        self._min_stock = min(MAX_BURST, max(least, self._context.config.spare_leases))
+
+    @property
+    def _min_stock(self) -> int:
+        least = 1 if self._sharing.expects_mesh else MIN_STOCK
+        return min(MAX_BURST, max(least, self._context.config.spare_leases))
 
     def _stock(self, scope: ScopeNumber) -> _Stock:
         stock = self._stocks.get(scope)
@@ -219,7 +222,7 @@ class ProbedAddresses(Component):
             self._termination.note_unused(address)
             # Where take() cannot recheck an old result, the client waits for a new probe anyway. Renewing the result
             # would then gain nothing.
-            if self._arp_probes.can_recheck(scope) and not self._sharing.is_set_up_for_mesh:
+            if self._arp_probes.can_recheck(scope) and not self._sharing.expects_mesh:
                 self._expire_by(scope, now + REPROBE_S)
 
     def found_in_use(self, address: Address, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
