@@ -108,17 +108,17 @@ class SupplyInspection(Component):
         components = self._components
         starts_in_s = components.learning.left_s(now) if components.learning.is_running else 0.0
         terms = tuple([self._times.longest_of_s(node, blocks[0], now) for node in (SELF, *self._peers.partners)])
-        kind = (terms, components.arbitration.is_off_limits(blocks[0], now))
         rows = components.waits.unmet_with_leases(blocks[0], now)  # of servers that this node's hash ring may lack
-        running = [SELF, *helpers]
-        if unmet := [row.node for row in rows if row.node not in running and not row.has_stopped]:
+        if unmet := [row.node for row in rows if row.node != SELF and not row.has_stopped]:
             blocks = [index for index in blocks if not components.placement.was_share_of(unmet, index)]
         claimable = []
         for index in blocks:
+            if components.arbitration.is_off_limits(index, now):
+                continue
             if helpers and components.placement.arbiters(index, 1, lambda node: True, now)[0] in helpers:
                 claimable.append(index)
                 continue
-            key = (kind, components.placement.is_own_share(index, now))
+            key = (terms, components.placement.is_own_share(index, now))
             if key not in verdicts:
                 for address in self._first_dynamic(self._leases.plan.dynamic_addresses(index), scope):
                     verdicts[key] = self._wait_s(address, now) <= starts_in_s
