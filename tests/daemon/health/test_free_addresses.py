@@ -18,6 +18,7 @@ from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.health.waits import describe_waits
 from ddhcp.settings import parse
 from ddhcp.store.backup import rollback_rows
+from ddhcp.swarm import SwarmCodec
 from support.api_host import Host, problems
 from support.rendering import rendered
 from support.virtual_lan import VirtualLan
@@ -163,17 +164,49 @@ def test_a_subnet_is_withheld_by_the_lease_time_that_the_missing_partner_had_the
 
 
 @pytest.mark.interpreted
-def test_alerts_cause_no_count_and_like_subnets_share_their_verdicts(monkeypatch):
+def test_only_a_new_status_counts_and_like_subnets_share_their_verdicts(monkeypatch):
     lan = relayed_site()
     lan.kill(1)
     health = Host(lan, 0).api.health
+    monkeypatch.setattr("ddhcp.daemon.health.status.SUBNETS_PER_S", 1)
     asked = []
     wait_s = supply.SupplyInspection._wait_s
     monkeypatch.setattr(supply.SupplyInspection, "_wait_s", lambda *given: asked.append(given) or wait_s(*given))
-    health.findings()
-    for_findings = len(asked)
-    assert health.status()["addresses"]["available"]
-    assert 0 < len(asked) - 2 * for_findings <= 6, "for three lease times, in the own share and outside it"
+    found = health.findings()
+    assert not asked
+    lan.nodes[0].subnets.supply.waits(lan.now)
+    for_waits = len(asked)
+    status = health.status()
+    assert status["problems"] == [each.as_json() for each in found]
+    assert 0 < len(asked) - 2 * for_waits <= 6, "for three lease times, in the own share and outside it"
+    assert health.status(shared=True) is status
+    assert health.findings() is health.findings()
+    lan.start(1)
+    assert found[0].name == "peer-missing"
+    assert "peer-missing" not in [each.name for each in health.findings()]
+
+
+def test_a_restored_server_counts_each_subnet_once_its_own_leases_there_have_ended():
+    lan = relayed_site()
+    lan.kill(1)
+    lan.retire(1, at=0)
+    lan.run_for(4000)
+    restore(lan)
+    lan.run_for(125)
+    rows = Host(lan, 0).ask("subnets")["subnets"]
+    assert [row["available"] for row in rows[1:]] == [row["free"] for row in rows[1:4]] + [0] * 3
+
+
+@pytest.mark.parametrize("theirs", [(0, 1, 2), (3, 5, 6)])
+def test_no_address_is_counted_that_is_left_to_nodes_with_another_block_size(theirs):
+    lan = VirtualLan(1, pool=POOL)
+    for number in (1, 2):  # they are the majority
+        codec = SwarmCodec(bytes((number,)) * 8, POOL.prefix, POOL.prefix_len, 2 * POOL.block_size)
+        claims = codec.update_claim([(index, 600) for index in theirs])
+        lan.feed(0, e.SwarmReceived(claims, b"\xfe\x80" + bytes(13) + bytes((0x60 + number,)), True))
+    lan.run_for(1)
+    counts = Host(lan, 0).status()["addresses"]
+    assert counts["free"] > counts["available"] == len(lan.arrive(POOL.address_count))
 
 
 def test_a_lone_server_speaks_of_no_stop_partner_or_damage_after_a_restore():

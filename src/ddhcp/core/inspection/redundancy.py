@@ -79,7 +79,7 @@ class RedundancyInspection(Component):
         takeover_s = _longest_s(waits, PARTNERS_FREE)
         watched = [channel.peer for channel in channels.all() if channels.is_watched(channel.peer)]
         peers = tuple(
-            self._peer_view(peer, name_of(peer.address), takeover_s, now)
+            self._with_sooner_timers(self._peer_view(peer, name_of(peer.address), takeover_s, now), peer, now)
             for peer in watched
             if self._is_expected(peer.address)
         )
@@ -103,7 +103,7 @@ class RedundancyInspection(Component):
         )
 
     def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:
-        """Return the state of all ddhcp peers.
+        """Return the state of all ddhcp peers, without the costly ``sooner``.
 
         A peer that shares no leases with this node is not probed, so it is shown as unreachable once it has fallen
         silent.
@@ -156,12 +156,13 @@ class RedundancyInspection(Component):
             locator=context.transport.locator(peer.address),
             is_heard=is_heard and state == "unreachable",
             withholds_s=self._running_waits.of_partner(peer.address, now) if state == "up" else 0.0,
-            sooner=self._sooner_timers(peer, now) if state == "unreachable" else (),
             is_slow=is_slow(peer),
         )
 
-    def _sooner_timers(self, peer: Peer, now: float) -> tuple[tuple[str, float], ...]:
-        """Return the subnets whose shorter leases give a missing peer a shorter timer, the earliest first."""
+    def _with_sooner_timers(self, view: ReplicaPeerView, peer: Peer, now: float) -> ReplicaPeerView:
+        """Add the subnets whose shorter leases give a missing peer a shorter timer, the earliest first."""
+        if view.state != "unreachable":
+            return view
         sets = self._replica_sets.all() if peer.partner_address else self._replica_sets.shared_with(peer.address)
         # Blocks with the same scopes have the same timer, so one stands for all.
         blocks = {tuple(self._leases.plan.scopes_in(each.index)): each.index for each in sets}
@@ -170,7 +171,7 @@ class RedundancyInspection(Component):
         for down_at, scopes in sorted((self._forecast.down_at(peer, blocks[x], now), x) for x in blocks):
             for scope in scopes if down_at < last_at else ():
                 left_s.setdefault(self._running_waits.subnet_of(scope), max(0.0, down_at - now))
-        return tuple(left_s.items())
+        return replace(view, sooner=tuple(left_s.items()))
 
     def _phase(self, peer: Peer, now: float) -> str:
         """Name a peer's state. For a reachable one this takes time for each shared block."""

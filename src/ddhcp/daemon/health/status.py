@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from ... import __version__, build
 from ...core import Node
-from ...core.views import PeerView
+from ...core.views import PeerView, RedundancyView
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.mesh_nodes import MeshNodes
 from ..cluster.reports import Complaint, LocalSetting
 from ..logs.recent import RecentEvents
 from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
-from .admission import admission
+from .admission import Admission, admission
 from .config_status import config_findings, config_status, rotation_findings
-from .daemon_checks import daemon_findings
+from .daemon_checks import DaemonState, daemon_findings
 from .dashboards import other_dashboards
 from .device_service import device_service
 from .entries import entries
@@ -34,7 +35,7 @@ from .redundancy import redundancy_findings, redundancy_status
 from .rivals import blame_rivals, rival_findings, rivals_on_client_links
 from .sources import AlertSender, Daemon
 from .stop_safety import stop_safety
-from .subnet_redundancy import SubnetRedundancy
+from .subnet_redundancy import Judgement, SubnetRedundancy
 from .subnets import disagreements, subnet_findings
 from .unserved_clients import service_findings
 
@@ -45,6 +46,20 @@ if TYPE_CHECKING:
 BINDINGS_PER_S = 4000  # a status is shared for a second per so many stored bindings, since DHCP waits while it is made
 SUBNETS_PER_S = 100  # likewise
 MAX_SHARED_S = 5
+
+
+@dataclass(slots=True)
+class _Survey:
+    """The findings, worst first, and the costly views behind them. The status uses the same, so that it agrees."""
+
+    found: list[Finding]
+    daemon: DaemonState
+    peers: list[PeerView]
+    redundancy: RedundancyView
+    judged: Collection[Judgement]
+    failover: FailoverVerdict
+    admitted: Admission
+    mesh: MeshNodes
 
 
 class Health:
@@ -60,7 +75,6 @@ class Health:
         self._clock = clock
         self._shared: tuple[replies.Status, list[Finding]] | None = None
         self._shared_until = 0.0
-        self._counted: replies.Status | None = None  # the last status whose available addresses were counted
         self._started_at = time.time()
         self.subnets = SubnetRedundancy(node, cluster)
         self.alerts: AlertSender | None = None
@@ -81,7 +95,7 @@ class Health:
     def _findings_for_check(self) -> list[Finding]:
         warnings = open_directory_warnings(self._host.shared_config.effective.local)
         return [
-            *self._collect(self._clock())[1],
+            *self._survey(self._clock()).found,
             *self.wiring(),
             *(finding("directory-writable", text) for text in warnings),
         ]
@@ -97,15 +111,20 @@ class Health:
 
     def status(self, *, shared: bool = False) -> replies.Status:
         """Return the answer to ``status``. ``shared``: one that was just made for another reader will do."""
-        status, _ = self._latest(shared=shared)
-        if status is not self._counted:
-            self._counted = status
-            _count_available(self._node, status, self._clock())
-        return status
+        now = self._clock()
+        if not shared or self._shared is None or now >= self._shared_until:
+            survey = self._survey(now)
+            status = self._assemble(survey, now)
+            self._shared = status, survey.found
+            bindings = sum(family["leases"]["remembered"] for family in (status, status["ipv6"]) if family)
+            subnets = status["addresses"]["subnets"] + len(self._node.config.policy.subnets6)
+            self._shared_until = now + min(MAX_SHARED_S, bindings // BINDINGS_PER_S + subnets // SUBNETS_PER_S)
+        return self._shared[0]
 
     def findings(self) -> list[Finding]:
-        """Return the findings of the shared status, worst first."""
-        return self._latest(shared=True)[1]
+        """Return the findings, worst first: those of the shared status while it lasts."""
+        now = self._clock()
+        return self._survey(now).found if self._shared is None or now >= self._shared_until else self._shared[1]
 
     def mesh(self) -> MeshNodes:
         """Return the other nodes of this node's mesh."""
@@ -116,30 +135,15 @@ class Health:
         """Discard the shared status, so that the operator sees the effect of a command."""
         self._shared = None
 
-    def _latest(self, *, shared: bool) -> tuple[replies.Status, list[Finding]]:
-        now = self._clock()
-        if not shared or self._shared is None or now >= self._shared_until:
-            status, _ = self._shared = self._collect(now)
-            bindings = sum(family["leases"]["remembered"] for family in (status, status["ipv6"]) if family)
-            subnets = status["addresses"]["subnets"] + len(self._node.config.policy.subnets6)
-            self._shared_until = now + min(MAX_SHARED_S, bindings // BINDINGS_PER_S + subnets // SUBNETS_PER_S)
-        return self._shared
-
-    def _collect(self, now: float) -> tuple[replies.Status, list[Finding]]:
-        """Return the status and its findings. One pass computes both, so that they agree."""
+    def _survey(self, now: float) -> _Survey:
         node = self._node
         inspect = node.inspect
-        pool = node.subnets.pool
         daemon = self._host.daemon_state()
-        view = node.view()
         totals = inspect.totals()
         peers = inspect.peers(now)
-        registry = inspect.registry(now)
         redundancy = inspect.redundancy(now)
         has_partners = node.subnets.reach.has_partners
-        rivals = node.service.rivals(now)
         found = list(daemon_findings(node, daemon, peers, redundancy, self._recent, now))
-        usage = node.subnets.usage(now).values()
         found += rotation_findings(self._cluster.rotation)
         found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
         found += subnet_lack_findings(self._host.shared_config.effective, daemon)
@@ -155,25 +159,42 @@ class Health:
         found += redundancy_findings(node, redundancy, now)
         mesh = MeshNodes(node, peers, self._cluster, now)
         found += island_findings(mesh)
-        ipv6 = None
         if totals.ipv6 is not None:
-            from .status6 import ignored_clients, ipv6_status
+            from .status6 import ipv6_findings
 
-            ipv6, ipv6_findings = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
-            found += [*ipv6_findings, *ignored_clients(node, self._recent, now)]
+            found += ipv6_findings(node, redundancy, self._recent, now)
         if self.alerts is not None:
             found += self.alerts.findings()
-        found = blame_rivals(node, found, peers, rivals)
+        found = blame_rivals(node, found, peers, node.service.rivals(now))
         # Partners also hear each other on a client link, but the nodes of a mesh only on the server link.
         is_cut_off = daemon.is_unplugged if has_partners else not daemon.server_link_up
         if inspect.is_muted or is_cut_off:
             found = known_while_muted(found)
         found.sort(key=lambda each: (each.level != FAILING, each.name == "no-peers"))  # that one follows its causes
+        return _Survey(found, daemon, peers, redundancy, judged, failover, admitted, mesh)
+
+    def _assemble(self, survey: _Survey, now: float) -> replies.Status:
+        node = self._node
+        inspect = node.inspect
+        found, redundancy, failover, mesh = survey.found, survey.redundancy, survey.failover, survey.mesh
+        daemon, peers = survey.daemon, survey.peers
+        pool = node.subnets.pool
+        view = node.view()
+        totals = inspect.totals()
+        registry = inspect.registry(now)
+        rivals = rivals_on_client_links(node.service.rivals(now))
+        usage = node.subnets.usage(now).values()
+        available = partial(node.subnets.supply.available, now=now, verdicts={})
+        ipv6 = None
+        if totals.ipv6 is not None:
+            from .status6 import ipv6_status
+
+            ipv6 = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, now)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
         level = worst_level(found)
         is_ready = not (level == FAILING or totals.is_learning or totals.is_stopping)
-        status: replies.Status = {
+        return {
             "version": __version__,
             "build": build(),
             "instance": self._recent.instance,
@@ -187,9 +208,9 @@ class Health:
             "dashboards": other_dashboards(node, self._cluster.evidence, mesh, daemon.forwarded_dashboards, now),
             "health": level,
             "ready": is_ready,
-            "devices": device_service(node, found, redundancy, judged, admitted, rivals_on_client_links(rivals), now),
+            "devices": device_service(node, found, redundancy, survey.judged, survey.admitted, rivals, now),
             "failover": failover.as_json(
-                redundancy, node.config.replicas, is_ready=is_ready, is_closed=admitted.is_closed
+                redundancy, node.config.replicas, is_ready=is_ready, is_closed=survey.admitted.is_closed
             ),
             "attention": entries(found),
             "problems": [each.as_json() for each in found],
@@ -221,7 +242,7 @@ class Health:
                 "size": sum(each.size for each in usage),
                 "used": sum(each.used for each in usage),
                 "free": sum(each.free for each in usage),
-                "available": 0,  # see ``_count_available``
+                "available": sum(map(available, usage)),
             },
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
@@ -230,7 +251,7 @@ class Health:
             "mesh_node": redundancy.is_mesh_node,
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
             "subnet_redundancy": failover.counts(),
-            "stop": stop_safety(node, redundancy, judged, self._cluster.evidence),
+            "stop": stop_safety(node, redundancy, survey.judged, self._cluster.evidence),
             "subnets_lacking_redundancy": failover.lacking,
             "registry": None
             if registry is None
@@ -258,18 +279,6 @@ class Health:
             "latest_event": self._recent.latest,
             "statistics": self._host.statistics(),
         }
-        return status, found
-
-
-def _count_available(node: Node, status: replies.Status, now: float) -> None:
-    """Complete a status for its first reader. This is costly with many subnets, and alerts need only the findings."""
-    subnets = node.subnets
-    available = partial(subnets.supply.available, now=now, verdicts={})
-    ipv4 = status["addresses"]
-    ipv4["available"] = min(sum(map(available, subnets.usage(now).values())), ipv4["free"])  # "free" may be older
-    if ipv6 := status["ipv6"]:
-        for usage, of_prefixes in ((ipv6["addresses"], False), (ipv6["prefixes"], True)):
-            usage["available"] = min(available(subnets.ipv6.usage(now, of_prefixes=of_prefixes)), usage["free"])
 
 
 def _peer_counts(peers: list[PeerView]) -> replies.PeerCounts:

@@ -21,14 +21,14 @@ if TYPE_CHECKING:
 IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reported
 
 
-def ipv6_status(
-    node: Node, totals: SlotTotals, routes: int, redundancy: RedundancyView, now: float
-) -> tuple[replies.Status6, list[Finding]]:
-    """Return the status's "ipv6" object, without a count of what is available, and the findings about DHCPv6."""
-    status: replies.Status6 = {
+def ipv6_status(node: Node, totals: SlotTotals, routes: int, now: float) -> replies.Status6:
+    """Return the status's "ipv6" object."""
+    addresses = node.subnets.ipv6.usage(now, of_prefixes=False)
+    prefixes = node.subnets.ipv6.usage(now, of_prefixes=True)
+    return {
         "subnets": sum(not each.is_retired for each in node.config.policy.subnets6),
-        "addresses": usage_fields(node.subnets.ipv6.usage(now, of_prefixes=False), available=0),
-        "prefixes": usage_fields(node.subnets.ipv6.usage(now, of_prefixes=True), available=0),
+        "addresses": usage_fields(addresses, node.subnets.supply.available(addresses, now)),
+        "prefixes": usage_fields(prefixes, node.subnets.supply.available(prefixes, now)),
         "leases": {
             "leased": totals.leased,
             "offered": totals.offered,
@@ -39,15 +39,13 @@ def ipv6_status(
         "interfaces": node.subnets.ipv6.interfaces(),
         "routes": routes,
     }
-    return status, [
-        *exhaustion(node, redundancy, now, ipv6=True),
-        *service_findings(node, redundancy, now, ipv6=True),
-        *(finding("prefix-pool-lost", text) for text in prefix_pool_faults(node.config.policy)[:MAX_NAMED]),
-    ]
 
 
-def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Finding]:
-    """Report the relays and interfaces whose clients have recently been ignored."""
+def ipv6_findings(node: Node, redundancy: RedundancyView, recent: RecentEvents, now: float) -> Iterator[Finding]:
+    """Report full or lost pools, unserved clients, and the relays and interfaces whose clients were ignored lately."""
+    yield from exhaustion(node, redundancy, now, ipv6=True)
+    yield from service_findings(node, redundancy, now, ipv6=True)
+    yield from (finding("prefix-pool-lost", text) for text in prefix_pool_faults(node.config.policy)[:MAX_NAMED])
     ignored = recent.since("dhcp6-client-ignored", time.time() - IGNORED_WITHIN_S)
     # Dictionaries serve as ordered sets of (relay, interface). A client on the link itself has no relay.
     no_subnet = dict.fromkeys((x.get("relay"), str(x["link"])) for x in ignored if x["reason"] == "no-subnet")

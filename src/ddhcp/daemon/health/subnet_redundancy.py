@@ -17,6 +17,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ...console.phrases import MAX_NAMED, counted, listed
@@ -70,7 +71,7 @@ class Server:
     pools_open_at: dict[str, float] | None = None
 
 
-@dataclass(slots=True)
+@dataclass
 class Judgement:
     """One subnet, with the state of each of its servers. This server comes first in ``servers``.
 
@@ -89,7 +90,7 @@ class Judgement:
         """Return the number of servers in these states."""
         return len([server for server in self.servers if server.state in states])
 
-    @property
+    @cached_property
     def possible(self) -> int:
         """The number of servers that serve the subnet, or may."""
         return self.count(PROVEN, UNPROVEN) + self.unlisted
@@ -99,7 +100,7 @@ class Judgement:
         """Whether several servers renew leases, but none could serve new clients alone."""
         return self.count(UNREADY) > 1 and not self.possible
 
-    @property
+    @cached_property
     def state(self) -> str:
         """One of ``STATES``."""
         if self.subnet.key is None:  # neither a range nor a reserved address
