@@ -56,8 +56,8 @@ _POLICY_MISMATCHES: Final = (
     Refusal.PARTNER_DIFFERS,
 )
 # A client is moved to its reserved address by a NAK. Some clients omit the reservation's identifier from the DISCOVER
-# that follows, as lwIP before 2.2 does with its host name, and get a dynamic address again. Such a client is sent two
-# NAKs, in case one is lost, and after that only one in this interval.
+# that follows, as lwIP before 2.2 does with its host name, and get a dynamic address again. Such a client is made to
+# start over twice, and after that only once in this interval.
 MOVED_EVERY_S: Final = 3600.0
 _UNLOGGED: Final = ""  # in place of a drop reason, where a request beyond the rate limit is not dropped
 
@@ -210,10 +210,21 @@ class RequestHandler(Component):
 
     def _nak_to_move(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
-        is_moved = exchange.finds_reservation() or self._move_rate.allows(exchange.device, now)
+        is_unlimited = exchange.finds_reservation() or self._has_missed_nak(exchange)
+        is_moved = is_unlimited or self._move_rate.allows(exchange.device, now)
         if is_moved:
             self._replies.nak(exchange, "another-reserved", address, now)
         return is_moved
+
+    def _has_missed_nak(self, exchange: Exchange) -> bool:
+        """Return whether a client asks again, without having started over since the NAK that was to move it.
+
+        udhcpc ignores all servers but the one whose offer it took. If that is dead, only the lease's end moves it.
+        """
+        for decision in reversed(self._decisions.of(exchange.chaddr)):
+            if decision.outcome != "asking":  # that is only a step towards an answer
+                return decision.reason in ("another-reserved", "nak-rate")
+        return False
 
     # --- 3. whether the client may have the address -------------------------------------------------
 
