@@ -51,9 +51,15 @@ class Board:
 @pytest.mark.parametrize("end", [VirtualLan.kill, VirtualLan.stop])
 def test_q25_the_named_server_renews_and_after_its_end_the_partner_does(relay, end):
     board = Board(relay)
-    assert board.request(FIRST_SERVER) == [(0, c.ACK)]
+    assert board.request(FIRST_SERVER) == ([(0, c.ACK)] if relay else [(0, c.ACK), (1, c.ACK)])
     end(board.lan, 0)
     board.lan.run_for(70)
+    assert board.request(FIRST_SERVER) == [(1, c.ACK)]
+
+
+def test_the_survivor_renews_before_it_has_noticed_the_death():
+    board = Board()
+    board.lan.stopped.add(0)
     assert board.request(FIRST_SERVER) == [(1, c.ACK)]
 
 
@@ -67,12 +73,13 @@ def test_the_survivor_renews_a_lease_that_it_has_not_heard_of():
     assert board.request(FIRST_SERVER, board.lan.held[1], board.lan.held[1]) == [(1, c.ACK)]
 
 
-def test_a_server_that_has_taken_a_dead_partners_address_answers_alone():
+def test_a_server_that_has_taken_a_dead_partners_address_refuses_alone():
     board = Board()
+    board.reserve()
     board.lan.kill(0)
     board.lan.client_link = lambda number: VirtualLan.client_link(board.lan, number % 2)
     board.lan.join()
-    assert board.request(FIRST_SERVER) == [(2, c.ACK)]
+    assert board.request(FIRST_SERVER) == [(2, c.NAK)]
     board.lan.kill(2)
     board.lan.start(0)
     assert board.request(FIRST_SERVER, at=1) == []

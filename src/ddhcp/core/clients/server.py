@@ -272,19 +272,19 @@ class Server(Component):
         if not exchange.relay and exchange.source != address:
             return False
         partner = self._named_partner(exchange.request)
-        if partner is not None and not partner.is_unreachable:
-            return False  # that partner answers
+        names_absent = partner is not None and partner.is_unreachable
         lease = self._leases.at(address)
         has_lease = lease is not None and lease.state in HELD and exchange.owns(lease)
-        names_stranger = partner is None and self._policies.names_other_server(exchange.request, exchange.policy)
-        if not exchange.relay and not names_stranger:
+        names_other = not names_absent and self._policies.names_other_server(exchange.request, exchange.policy)
+        if not exchange.relay and not names_other:
             # An unreachable partner may have granted a lease that this node does not know.
-            return (has_lease or partner is not None) and not self._load_balancer.has_discovered(exchange, now)
+            return (has_lease or names_absent) and not self._load_balancer.has_discovered(exchange, now)
         # Here a repeated selection looks the same, so the client must have been silent.
         if not has_lease or self._load_balancer.has_heard(exchange, now):
             return False
-        # The stranger may be the server that this node has replaced. A NAK could disturb a client that it still serves.
-        return not names_stranger or (not exchange.relay and self._may_keep(exchange, address))
+        # The named server may be one that this node has replaced, or a partner whose death it has yet to notice. If
+        # that server runs, a second ACK is as harmless as after a rebind, but a NAK could disturb its client.
+        return not names_other or (not exchange.relay and self._may_keep(exchange, address))
 
     def _means_this_server(self, exchange: Exchange4, address: Address) -> bool:
         """Return whether a client that has an address accepts this node's offer, but names an unreachable partner."""
