@@ -446,6 +446,7 @@ class LeaseFields(TypedDict):
     maker: NotRequired[Annotated[str | None, "Device vendor; only in swarm-wide client lists"]]
     label: NotRequired[Label]
     called: NotRequired[Annotated[str, "The first `called` of the client's reservation, if that has any"]]
+    denied: NotRequired[Annotated[bool, "The lease runs, but the configuration denies its device a renewal"]]
 
 
 class Lease(Binding, LeaseFields):

@@ -15,7 +15,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from ..console.durations import duration
@@ -414,12 +414,30 @@ def _query_history(daemon: Daemon, options: argparse.Namespace) -> list[replies.
     except CtlError:  # version 0.3 rejects a host name, which matters only if there is no other reply
         if not answers:
             raise
+    # A phone's former MAC addresses are found under the name that it sends, or the one that its reservation gives.
+    for host in client.called_reservations:
+        for name in filter(None, (*host["called"], host["hostname"])):
+            with contextlib.suppress(CtlError):  # a name such as "a:b" is rejected as a mistyped address
+                answers.append(_without_namesakes(daemon, ask(name), host["macs"]))
     return answers
+
+
+def _without_namesakes(daemon: Daemon, reply: replies.History, own_macs: Sequence[str]) -> replies.History:
+    """Remove from the history of a name the periods of devices that are reserved under other MAC addresses."""
+    macs = {row["mac"] for row in (*reply["history"], *reply.get("history6", ())) if row["mac"]}
+    others = {mac for mac in macs.difference(own_macs) if daemon.reservations(mac)["hosts"]}
+    return {
+        **reply,
+        "history": [row for row in reply["history"] if row["mac"] not in others],
+        "history6": [row for row in reply.get("history6", ()) if row["mac"] not in others],
+    }
 
 
 def _names_in_history(client: ClientLookup) -> DeviceNames:
     """Return a device's names for a search of the history: a DUID that was given, and else preferably MAC addresses."""
-    names = client.present_macs() or client.device_if_unique()
+    if hosts := client.called_reservations:
+        return (*client.present_macs(), *(mac for host in hosts for mac in host["macs"]))
+    names = client.device_if_unique()
     return client.require_device_preferring_mac() if names and not client.duid else names
 
 

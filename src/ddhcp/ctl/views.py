@@ -131,8 +131,12 @@ def lease_cells(row: replies.Lease) -> tuple[str, ...]:
     # "at" is the server at which the client last renewed, and "lessor" the server that owns the lease's block.
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
     hardware_address = row.get("hardware_address", row["mac"])
-    name = _display_name(row.get("label"), row["hostname"])
+    name = _with_denial(_display_name(row.get("label"), row["hostname"]), row)
     return tuple(map(safe, (row["address"], hardware_address, row["state"], left, where, name)))
+
+
+def _with_denial(name: str | None, row: replies.Lease) -> str | None:
+    return f"{name or ''} (denied)".lstrip() if row.get("denied") else name
 
 
 CLIENT_COLUMNS = (
@@ -167,7 +171,8 @@ def client_cells(row: replies.Lease) -> tuple[str, ...]:
     left = expiry(row["expires_in_s"]) if is_running else row["state"]
     connected = duration(row["there_s"] if is_running else None)
     vendor = vendor_text(row["mac"], row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip())
-    cells = (row["address"], row.get("label") or row["hostname"] or device_of(row), vendor, row["node"], left)
+    name = _with_denial(row.get("label") or row["hostname"] or device_of(row), row)
+    cells = (row["address"], name, vendor, row["node"], left)
     return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row.get("hardware_address", row["mac"]), connected)))
 
 

@@ -73,13 +73,56 @@ def test_the_lists_explain_and_deny_follow_the_phone(lan, kind):
         )
     own = [row for server in lan.servers for row in server.json("leases", "child", "--here")["leases"]]
     assert address in [row["address"] for row in own]
+    assert "denied" not in server.ctl("leases", LABEL)
     server.ctl("deny", LABEL)
+    for each in lan.servers:
+        assert "no renewal" in each.json("explain", LABEL)["because"][0]
+        assert "denied" in each.ctl("leases", LABEL)
     assert not is_renewed(lan)
     assert lan.residents.boot(Device(NAME, 904), attempts=1) is None
     assert server.ctl("deny") == "pixel-8\n"
     server.ctl("deny", "--remove", NAME)
     assert is_renewed(lan)
     assert server.json("history", LABEL)["history"][0]["mac"] == MACS[-1]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_history_of_the_label_has_the_former_mac_addresses(lan, kind):
+    lan.servers[0].ask("config-merge", toml=KINDS[kind])
+    for phone in PHONES:
+        lan.residents.boot(phone)
+        lan.pass_time(5)
+        if phone is not PHONES[-1]:
+            lan.residents.release(phone)
+    assert [row["mac"] for row in lan.servers[1].json("history", LABEL)["history"]] == MACS[::-1]
+
+
+def test_a_name_that_the_history_cannot_search_leaves_the_present_mac_address(lan):
+    lan.servers[0].ask("config-merge", toml=KINDS["name-and-options"].replace(NAME.lower(), "1234"))
+    phone = Device("1234", 901)
+    lan.residents.boot(phone)
+    assert [row["mac"] for row in lan.servers[0].json("history", LABEL)["history"]] == [MACS[0]]
+
+
+@pytest.mark.parametrize("subject", [MACS[0], f"id:01:{MACS[0]}"], ids=["mac", "client-id"])
+def test_the_running_lease_of_a_denied_device_is_marked(lan, subject):
+    address = lan.residents.boot(PHONES[0])
+    lan.residents.boot(Device("laptop", 950))
+    server = lan.servers[0]
+    if subject == MACS[0]:
+        server.ctl("deny", subject)
+    else:
+        server.ask("config-merge", toml=f'[[reservation]]\nclient-id = "01:{MACS[0]}"\ndeny = true')
+    assert [row["address"] for row in server.json("leases")["clients"] if row.get("denied")] == [address]
+    assert "".join(each.ctl("leases", "--here") for each in lan.servers).count("denied") == 1
+    assert " ".join(server.json("explain", address)["because"]).count("no renewal") == 1
+
+
+def test_a_denial_in_another_subnet_marks_no_lease(lan):
+    other = '[[subnet]]\nnetwork = "10.9.0.0/24"\nranges = "10.9.0.10-10.9.0.19"\nrelays = "10.9.0.1"\n'
+    lan.servers[0].ask("config-merge", toml=f'{other}{CALLED}mac = "{MACS[0]}"\ndeny = true\nsubnets = "10.9.0.0/24"')
+    address = lan.residents.boot(PHONES[0])
+    assert "denied" not in lan.servers[0].ctl("leases", address)
 
 
 def test_a_phone_whose_lease_has_ended_is_known_by_its_last_mac_address(lan):
@@ -121,7 +164,9 @@ def test_a_namesake_with_a_reservation_of_its_own_is_another_device(lan):
     for server in lan.servers:
         assert server.json("leases", "child")["clients"] == []
         assert server.json("explain", LABEL)["mac"] == MACS[0]
+        assert server.json("history", LABEL)["history"] == []
     server.ctl("deny", LABEL)
+    assert "denied" not in server.ctl("leases")
     lan.residents.renew([other])
 
 

@@ -109,24 +109,35 @@ class ReservationList:
         return label_apart(self._manager.effective, mac)
 
     def with_labels(self, page: replies.Leases) -> replies.Leases:
-        """Add the devices' labels to a page of leases."""
+        """Add the devices' labels and denials to a page of leases."""
         for row in page["leases"]:
             row["label"] = self.label_of_lease(row)
+            if row["state"] == "leased" and self._is_denied(row):
+                row["denied"] = True
         return page
+
+    def _is_denied(self, row: client_ids.Row) -> bool:
+        """Return whether the configuration denies a lease's device in all subnets."""
+        policy = self._node.config.policy
+        mac = _mac_of(row)
+        hosts = policy.hosts.with_mac(mac) or self._by_identifier(row) or self._by_name(row)
+        return mac in policy.denied or (bool(hosts) and all(host.deny and not host.subnets for host in hosts))
 
     def label_of_lease(self, row: client_ids.Row) -> str | None:
         """Return the label of a lease's device: that for its client identifier, its MAC address, or else its name."""
+        label = next(filter(None, map(label_in, self._by_identifier(row))), None) or self.label_of(_mac_of(row))
+        return label or next(filter(None, map(self._label_of_host, self._by_name(row))), None)
+
+    def _by_identifier(self, row: client_ids.Row) -> Sequence[Reservation]:
         # Any reservation by identifier is among the ``special`` ones. Without those, skip the costly lookup.
-        if self._node.config.policy.hosts.special and "client_id" in row:
-            client_id, duid, _ = client_ids.identifiers_of(row)
-            for host in self._identified(client_id, duid):
-                if label := label_in(host):
-                    return label
-        label = self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
-        if label or not row.get("called"):
-            return label
-        hosts = self._node.config.policy.hosts.by_identifier.get(NAME + row["called"].encode().lower(), ())
-        return next(filter(None, map(self._label_of_host, hosts)), None)
+        if not self._node.config.policy.hosts.special or "client_id" not in row:
+            return ()
+        client_id, duid, _ = client_ids.identifiers_of(row)
+        return self._identified(client_id, duid)
+
+    def _by_name(self, row: client_ids.Row) -> Sequence[Reservation]:
+        name = row.get("called")
+        return self._node.config.policy.hosts.by_identifier.get(NAME + name.encode().lower(), ()) if name else ()
 
     def _label_of_host(self, host: Reservation) -> str | None:
         return label_in(host) or self._label_apart(next(iter(host.hardware_addresses), b""))
@@ -299,3 +310,7 @@ def label_in(host: Reservation) -> str | None:
 def label_apart(effective: Effective, mac: bytes) -> str | None:
     """Return the label that a MAC address has outside a reservation."""
     return effective.local[LABELS].get(mac) or labels.label_of(effective.shared, mac)
+
+
+def _mac_of(row: client_ids.Row) -> bytes:
+    return bytes.fromhex((row["mac"] or "").replace(":", ""))
