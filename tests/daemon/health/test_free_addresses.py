@@ -6,12 +6,14 @@ import random
 import re
 from dataclasses import replace
 from ipaddress import IPv4Network
+from unittest.mock import Mock
 
 import pytest
 
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.inspection import supply
+from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.core.views import WaitView
 from ddhcp.ctl import top, views, views_status
 from ddhcp.daemon.core_config import node_config
@@ -21,10 +23,11 @@ from ddhcp.store.backup import rollback_rows
 from ddhcp.swarm import SwarmCodec
 from support.api_host import Host, problems
 from support.rendering import rendered
-from support.virtual_lan import VirtualLan
+from support.virtual_lan import FIRST_SERVER, VirtualLan
 from support.virtual_mesh import MESH, VirtualMesh
 
 POOL = Pool(0x0A000080, 26, 4)
+WIDE_POOL = Pool(POOL.prefix, 25, 4)
 
 
 def site(servers):
@@ -186,6 +189,57 @@ def test_only_a_new_status_counts_and_like_subnets_share_their_verdicts(monkeypa
     assert "peer-missing" not in [each.name for each in health.findings()]
 
 
+@pytest.mark.interpreted
+def test_a_survivors_next_count_looks_at_no_block_again(monkeypatch):
+    lan = relayed_site()
+    lan.kill(1)
+    host = Host(lan, 0)
+    rows = host.ask("subnets")["subnets"]
+    lan.run_for(5)
+    components = lan.nodes[0]._components
+    share, addresses = Mock(wraps=components.placement.is_own_share), Mock(wraps=AddressPlan.dynamic_addresses)
+    monkeypatch.setattr(components.placement, "is_own_share", share)
+    monkeypatch.setattr(AddressPlan, "dynamic_addresses", lambda *given: addresses(*given))
+    assert [row["available"] for row in host.ask("subnets")["subnets"]] == [row["available"] for row in rows]
+    assert addresses.call_count <= 6, "one for each verdict"
+    assert share.call_count <= 6 * 5
+
+
+def narrow_the_range(lan, left=2):
+    ranges = [f"10.0.0.{first}-10.0.0.{first + left - 1}" for first in range(128, 256, 4)]
+    text = f'[[subnet]]\nnetwork = "{WIDE_POOL}"\nranges = {ranges}\n'
+    lan.reconfigure(policy=node_config(parse(text.encode(), "lan.toml"), IPv4Network(str(WIDE_POOL))).policy)
+
+
+def find_addresses_in_use(lan):
+    for address in range(WIDE_POOL.prefix + 1, WIDE_POOL.prefix + WIDE_POOL.address_count, WIDE_POOL.block_size):
+        lan.nodes[0]._components.address_space.set_in_use(address, True)
+
+
+def lose_two_newcomers(lan):
+    lan.join()
+    lan.join()
+    lan.kill(2)
+    lan.kill(3)
+
+
+@pytest.mark.parametrize("change", [narrow_the_range, find_addresses_in_use, lose_two_newcomers])
+def test_an_earlier_count_does_not_change_a_later_one(change):
+    def count(*, was_asked):
+        lan = VirtualLan(pool=WIDE_POOL)
+        lan.kill(1)
+        # So that each change is of one kind: the first edit has been made, and the newcomers' addresses are known.
+        narrow_the_range(lan, left=3)
+        for number in (2, 3):
+            lan.nodes[0]._components.address_space.exclude(FIRST_SERVER + number)
+        if was_asked:
+            Host(lan, 0).status()
+        change(lan)
+        return Host(lan, 0).status()["addresses"]["available"]
+
+    assert count(was_asked=True) == count(was_asked=False)
+
+
 def test_a_restored_server_counts_each_subnet_once_its_own_leases_there_have_ended():
     lan = relayed_site()
     lan.kill(1)
@@ -303,5 +357,5 @@ def test_a_starting_server_counts_the_prefixes_of_no_pool(is_mesh_node, can_comm
     node = Node(replace(MESH, is_mesh_node=is_mesh_node), random.Random(0))
     node.handle(e.StoreHealth(can_commit), 0.0)
     no_pool = node.subnets.room.count([], 0.0)
-    assert node.subnets.supply.available(no_pool, 0.0) == 0
+    assert node.subnets.supply.counter(0.0)(no_pool) == 0
     assert node.subnets.supply.delays([no_pool], 0.0) == []

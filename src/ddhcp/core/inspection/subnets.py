@@ -77,7 +77,8 @@ class SubnetInspection(Component):
         else:
             groups = {subnet: plan.scopes_of(subnet) for subnet in sorted(self._policies.subnets.served())}
         rooms = {plan.network_of(number): self.room.count(scopes, now) for number, scopes in groups.items()}
-        return {network: self.supply.available(room, now) for network, room in rooms.items() if room.size}
+        available = self.supply.counter(now)
+        return {network: available(room) for network, room in rooms.items() if room.size}
 
     def policy_for_renewal(self, request: Message, relay_options: Mapping[int, bytes]) -> ClientPolicy | None:
         """Return the settings for the client at the request's ``ciaddr``; None if its subnet is not served here."""

@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -47,6 +48,10 @@ class SupplyInspection(Component):
         self._room = room
         self._running_waits = inspect.waits
         self._forecast = inspect.forecast
+        # Of the counted blocks, while ``_layout`` stays the same: a survivor is asked about them every few seconds.
+        self._layout: tuple[object, ...] = ()
+        self._is_own_share: dict[BlockIndex, bool] = {}
+        self._sizes: dict[tuple[BlockIndex, ScopeNumber], int] = {}
 
     def waits(self, now: float) -> dict[str, dict[str, float]]:
         """Return the seconds until a new client is served, by subnet and pool. Pools that serve at once are left out.
@@ -59,11 +64,26 @@ class SupplyInspection(Component):
                 by_subnet.setdefault(self._running_waits.subnet_of(scope), {})[self._room.name_of(scope)] = wait_s
         return by_subnet
 
-    def available(self, room: Room, now: float, verdicts: Verdicts | None = None) -> int:
-        """Count the free addresses of a room that this node can lease without a wait or a missing server's return.
+    def counter(self, now: float) -> Callable[[Room], int]:
+        """Return a function that counts the *available* addresses of each room of one reply.
 
-        That includes those of blocks that it can claim, and of running partners, which pass addresses on.
+        These are the free ones that this node can lease without a wait or a missing server's return. That includes
+        those of blocks that it can claim, and of running partners, which pass addresses on.
         """
+        counts_blocks = not (self._sharing.is_mesh_node or self._is_undisturbed(now))
+        layout: tuple[object, ...] = self._read_layout(now) if counts_blocks else ()
+        if layout != self._layout:
+            self._layout, self._is_own_share, self._sizes = layout, {}, {}
+        return partial(self._available, {}, now)
+
+    def _read_layout(self, now: float) -> tuple[object, ...]:
+        """Return all that the sizes of blocks and ``Placement.is_own_share`` depend on."""
+        self._components.placement.refresh(now)
+        peers = [(peer.address, peer.has_share, peer.pool, peer.confirmed) for peer in self._peers]
+        ring = (self._context.address, peers, list(self._peers.other_homes))
+        return self._leases.plan, set(self._leases.blocked()), ring
+
+    def _available(self, verdicts: Verdicts, now: float, room: Room) -> int:
         if not self._context.can_commit:
             return 0
         if self._sharing.is_mesh_node:  # it claims or borrows anywhere in the pool, as long as it gets addresses at all
@@ -71,7 +91,6 @@ class SupplyInspection(Component):
             return 0 if do_clients_wait or self.delays([room], now) else room.free
         if self._is_undisturbed(now):
             return room.free
-        verdicts = {} if verdicts is None else verdicts
         return sum([self._available_in(x, verdicts, now) for x in room.scopes if self._leases.plan.size_of(x)])
 
     def _available_in(self, scope: ScopeNumber, verdicts: Verdicts, now: float) -> int:
@@ -118,7 +137,9 @@ class SupplyInspection(Component):
             if helpers and components.placement.arbiters(index, 1, lambda node: True, now)[0] in helpers:
                 claimable.append(index)
                 continue
-            key = (terms, components.placement.is_own_share(index, now))
+            if index not in self._is_own_share:
+                self._is_own_share[index] = components.placement.is_own_share(index, now)
+            key = (terms, self._is_own_share[index])
             if key not in verdicts:
                 for address in self._first_dynamic(self._leases.plan.dynamic_addresses(index), scope):
                     verdicts[key] = self._wait_s(address, now) <= starts_in_s
@@ -129,12 +150,13 @@ class SupplyInspection(Component):
     def _count(self, blocks: list[BlockIndex], scope: ScopeNumber) -> int:
         """Count the dynamic addresses of a scope in these blocks."""
         plan = self._leases.plan
-        count = 0
         for index in blocks:
-            addresses = plan.dynamic_addresses(index).keys() - self._leases.blocked()
-            is_shared = len(plan.scopes_in(index)) > 1
-            count += sum([plan.scope_at(x) == scope for x in addresses]) if is_shared else len(addresses)
-        return count
+            if (index, scope) not in self._sizes:
+                addresses = plan.dynamic_addresses(index).keys() - self._leases.blocked()
+                is_shared = len(plan.scopes_in(index)) > 1
+                size = sum([plan.scope_at(x) == scope for x in addresses]) if is_shared else len(addresses)
+                self._sizes[index, scope] = size
+        return sum([self._sizes[index, scope] for index in blocks])
 
     def scarce(self, waits: tuple[WaitView, ...], now: float) -> set[str]:
         """Return the subnets of ``waits`` in which this node has few free addresses, and can claim no block now."""

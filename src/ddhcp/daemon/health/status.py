@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ... import __version__, build
@@ -184,7 +184,7 @@ class Health:
         registry = inspect.registry(now)
         rivals = rivals_on_client_links(node.service.rivals(now))
         usage = node.subnets.usage(now).values()
-        available = partial(node.subnets.supply.available, now=now, verdicts={})
+        available = node.subnets.supply.counter(now)
         ipv6 = None
         if totals.ipv6 is not None:
             from .status6 import ipv6_status

@@ -23,12 +23,13 @@ IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reporte
 
 def ipv6_status(node: Node, totals: SlotTotals, routes: int, now: float) -> replies.Status6:
     """Return the status's "ipv6" object."""
+    available = node.subnets.supply.counter(now)
     addresses = node.subnets.ipv6.usage(now, of_prefixes=False)
     prefixes = node.subnets.ipv6.usage(now, of_prefixes=True)
     return {
         "subnets": sum(not each.is_retired for each in node.config.policy.subnets6),
-        "addresses": usage_fields(addresses, node.subnets.supply.available(addresses, now)),
-        "prefixes": usage_fields(prefixes, node.subnets.supply.available(prefixes, now)),
+        "addresses": usage_fields(addresses, available(addresses)),
+        "prefixes": usage_fields(prefixes, available(prefixes)),
         "leases": {
             "leased": totals.leased,
             "offered": totals.offered,

@@ -6,7 +6,6 @@ A *room* is a group of pools that serve the same clients, such as two subnets on
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
 from typing import TYPE_CHECKING
 
 from ...console.phrases import MAX_NAMED, counted, listed
@@ -37,7 +36,7 @@ _RELAY_REMEDIES = {
 
 def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet]:
     """Return one API row per subnet, with its ranges, utilisation, options and servers."""
-    available = partial(node.subnets.supply.available, now=now, verdicts={})
+    available = node.subnets.supply.counter(now)
     return [
         {
             "name": view.reach.name,

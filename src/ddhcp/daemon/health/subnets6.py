@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import partial
 from typing import TYPE_CHECKING
 
 from ...core import Node
@@ -15,7 +14,7 @@ if TYPE_CHECKING:
 
 def subnet6_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet6]:
     """Return one API row per IPv6 subnet, with its prefix pools."""
-    available = partial(node.subnets.supply.available, now=now, verdicts={})
+    available = node.subnets.supply.counter(now)
     return [
         {
             "name": view.subnet.name,
