@@ -13,7 +13,6 @@ from operator import attrgetter
 
 MARGIN_S = 3600  # for which a device may be named after the end of its lease
 TOGETHER_S = 120  # for which two servers must run for one to learn what the other knows
-PROMPT_S = 300  # after its start, by when a server must meet its partner to learn of the ends that it has missed
 ROUNDING_S = 3  # the answers have whole seconds, and so have the messages between servers
 
 
@@ -84,29 +83,12 @@ class Judge:
         for later in messages[bisect_right(messages, ack.at, key=attrgetter("at")) :]:
             if later.at >= until:
                 break
-            is_same_device = later.mac == ack.mac
-            sooner = later.at + MARGIN_S * is_same_device
-            if sooner >= until or not self._must_know(server, later, now, within_s=PROMPT_S):
-                continue
-            if not is_same_device or not self._may_be_bridged(later, messages, until, now):
+            sooner = later.at + MARGIN_S * (later.mac == ack.mac)
+            if sooner < until and self._must_know(server, later, now):
                 until = sooner
         return until + ROUNDING_S
 
-    def _may_be_bridged(self, missed, messages, until, now):
-        """Whether a server has missed a message for good, and then seen the device again before its former end.
-
-        That server takes the two leases for one, and its answers are part of its partner's.
-        """
-        earlier = {run.server for run in self.runs if run.began_at < missed.at}
-        return any(
-            run.server in earlier
-            and not self._must_know(run.server, missed, now, within_s=PROMPT_S)
-            and any(each.mac == missed.mac and run.began_at <= each.at < min(run.ended_at, until) for each in messages)
-            for run in self.runs
-            if run.began_at > missed.at
-        )
-
-    def _must_know(self, server, message, now, within_s=math.inf):
+    def _must_know(self, server, message, now):
         """Whether a server took part in a message, or ran beside one that knew of it, then or when it next started."""
         if message.server == server:
             return True
@@ -114,8 +96,7 @@ class Judge:
         for other in self.runs if run else ():
             met_at = max(message.at, run.began_at, other.began_at)
             has_met = other.server != server and met_at + TOGETHER_S < min(now, run.ended_at, other.ended_at)
-            is_in_time = met_at <= max(message.at, run.began_at + within_s)
-            if has_met and is_in_time and self._must_know(other.server, message, met_at, within_s):
+            if has_met and self._must_know(other.server, message, met_at):
                 return True
         return False
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -32,9 +32,11 @@ typeof(address) = 'integer' and +address >= 0 and +began_at between -1e11 and 1e
     and coalesce(ended_at, 0) between -1e11 and 1e11
     and {" and ".join(f"typeof({name}) = 'blob'" for name in ("mac", "hostname", "circuit_id", "remote_id", "node"))}
 """
+_SELECT_PERIODS: Final = f"select {COLUMNS} from past where {{0}} and +rowid > 0 and {IS_VALID}"
+# A period may go on after a break, so the rows that follow the span are needed too.
 _SELECT: Final = f"""
-select {COLUMNS} from past where {{}} and +rowid > 0 and began_at < ? + 1 and {IS_VALID}
-order by began_at desc limit {MAX_ROWS}
+select * from ({_SELECT_PERIODS} and began_at < ? + 1 order by began_at desc limit {MAX_ROWS})
+union all select * from ({_SELECT_PERIODS} and began_at >= ? + 1 order by began_at limit {MAX_ROWS})
 """
 _SELECT_JOURNAL: Final = f"""
 select {{0}}, {COLUMNS} from past where rowid < 0 and +address in (select address from past where {{0}}) and {IS_VALID}
@@ -79,7 +81,7 @@ class HistoryQuery:
 
 
 def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MAX_ROWS) -> list[HistoryRow]:
-    """Return the periods that match a query, newest first. Raises OSError.
+    """Return the periods that match a query, newest first, with their breaks. Raises OSError.
 
     A few periods that ended before the span are included. Another node may have missed such an end, and would report
     the period as still running.
@@ -88,14 +90,16 @@ def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MA
         if query.subject is None:
             return _copied(db, query, skip, limit)
         condition, values = _condition(query.subject)
-        rows = [HistoryRow(*fields) for fields in db.execute(_SELECT.format(condition), (*values, query.until))]
+        rows = [HistoryRow(*fields) for fields in db.execute(_SELECT.format(condition), (*values, query.until) * 2)]
         wanted = {(row.address, row.mac) for row in rows}
         for is_wanted, *fields in db.execute(_SELECT_JOURNAL.format(condition), values * 2):
             rows.append(HistoryRow(*fields))
             if is_wanted:
                 wanted.add((rows[-1].address, rows[-1].mac))
-    periods = [row for row in combined(rows) if (row.address, row.mac) in wanted and row.began_at < query.until + 1]
-    earlier = [row for row in periods if not query.matches(row)]
+    periods = [row for row in combined(rows) if (row.address, row.mac) in wanted]
+    for whole in filter(query.matches, combined(periods, bridges=True)):
+        query = replace(query, since=min(query.since, int(whole.began_at)), until=max(query.until, int(whole.heard_at)))
+    earlier = [row for row in periods if row.until < query.since]
     return [*filter(query.matches, periods), *earlier[:EARLIER_ROWS]][skip : min(skip + limit, MAX_ROWS)]
 
 

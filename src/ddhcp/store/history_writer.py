@@ -1,11 +1,9 @@
 """Write the lease history, and correct it when the wall clock turns out to have been wrong.
 
-An entry normally joins its period at once. But that cannot be undone, and after a start two things are in doubt:
+An entry normally joins its period at once, and that cannot be undone. But a board without a battery boots with the time
+of its power cut, so that its new leases only seem to continue the old ones.
 
-* A board without a battery boots with the time of its power cut. Its new leases only seem to continue the old ones.
-* A peer may yet report that a lease was released while this node was down.
-
-So for a while, entries are only appended to the *journal*: the rows of the table ``past`` with a negative rowid.
+So after a boot, entries are only appended to the *journal*: the rows of the table ``past`` with a negative rowid.
 A step of the clock moves those rows, and readers join them with the others. Finally the journal is *settled*.
 """
 
@@ -30,7 +28,6 @@ from .periods import HistoryRow, combined, end_mark
 
 # Of uptime; a power cut may take the time server away too. A later step rather follows a pause of a virtual machine.
 CORRECTED_WITHIN_S: Final = 86400.0
-COPIED_WITHIN_S: Final = 600.0  # after a start, for the peers' histories
 MAX_JOURNAL: Final = 10_000  # rows; settling them delays one commit
 _SAME_EVENT_S: Final = 3  # two nodes date one event up to this far apart
 _YEAR_S: Final = 365 * 86400
@@ -84,7 +81,7 @@ class HistoryWriter:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._journal_until = max(CORRECTED_WITHIN_S, boot_time() + COPIED_WITHIN_S)
+        self._journal_until = CORRECTED_WITHIN_S
 
     def write(self, db: sqlite3.Connection, changes: list[SavePast], to_wall: float) -> None:
         """Record entries and prune old periods. Adding ``to_wall`` to a time since boot gives the Unix time."""

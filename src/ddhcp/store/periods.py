@@ -8,6 +8,9 @@ The same rules apply to a new entry in the store, to a copy from a peer, and to 
 * None: the period is *open*. Versions before 0.14 wrote that for a running lease.
 * earlier than ``began_at``: the row is an *end mark*, and no period. The device's lease was over at ``began_at``.
 
+A node may have missed a release while it was down. So it ends the period ``BREAK_S`` before the first ACK since its
+start, and begins another. Only an answer *bridges* that break, after the peers' rows have had their say.
+
 In a row of DHCPv6, the address is a *slot*, the number that stands for an IPv6 address or prefix. In place of the MAC
 address there is a *holder key*, which also has the DUID (:mod:`ddhcp.core.ipv6.holder`).
 """
@@ -18,8 +21,11 @@ import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from operator import attrgetter
+from typing import Final
 
 from ..primitives.identifiers import Address
+
+BREAK_S: Final = 3  # two nodes date one event up to this far apart
 
 
 @dataclass(slots=True, frozen=True)
@@ -67,7 +73,7 @@ def end_mark(address: Address, mac: bytes, at: float, *, is_exact: bool) -> Hist
     return HistoryRow(address, mac, at, at - 1 if is_exact else at, at - 1)
 
 
-def combined(rows: Iterable[HistoryRow]) -> list[HistoryRow]:
+def combined(rows: Iterable[HistoryRow], *, bridges: bool = False) -> list[HistoryRow]:
     """Return the periods that the rows describe, newest first."""
     over: list[HistoryRow] = []
     latest: dict[Address, list[HistoryRow]] = {}  # the periods that a further row can still change
@@ -75,7 +81,7 @@ def combined(rows: Iterable[HistoryRow]) -> list[HistoryRow]:
         changed = []
         is_new = not row.is_end_mark
         for period in latest.get(row.address, ()):
-            if is_new and _continues(period, row):
+            if is_new and _continues(period, row, bridges):
                 changed.append(_joined(period, row))
                 is_new = False
             elif period.until < int(row.began_at):
@@ -87,12 +93,14 @@ def combined(rows: Iterable[HistoryRow]) -> list[HistoryRow]:
     return sorted(over, key=attrgetter("began_at"), reverse=True)
 
 
-def _continues(first: HistoryRow, second: HistoryRow) -> bool:
+def _continues(first: HistoryRow, second: HistoryRow, bridges: bool) -> bool:
     """Return whether ``second``, which began no earlier than ``first``, belongs to the same period."""
     ports = [(row.circuit_id, row.remote_id) for row in (first, second)]
     has_moved = all(map(any, ports)) and ports[0] != ports[1]  # both rows name a switch port, and the ports differ
     if first.mac != second.mac or has_moved:
         return False
+    if bridges and not first.is_closed:
+        return second.began_at <= first.until + 2 * BREAK_S  # with room for rounding
     # Peers report whole seconds. A device that releases its lease may get a new one within the same second.
     return int(second.began_at) + 1 <= first.until or second.until < int(first.until) + 1
 

@@ -9,6 +9,7 @@ import pytest
 from ddhcp.core import dotted
 from ddhcp.dhcp import constants as c
 from ddhcp.store import history_writer
+from ddhcp.store.history import EARLIER_ROWS
 from ddhcp.store.periods import HistoryRow, combined
 from support.api_host import Host
 from support.history_lan import DAY_S, EPOCH, RETENTION_S, HistoryLan
@@ -155,6 +156,51 @@ def test_a_lease_that_was_released_while_a_server_was_down_is_not_joined_with_th
     lan.start(1)
     lan.run_for(HOUR_S + 100)
     assert lan.periods(lan.alone(1), 1) == about(came_at, left_at, back_at, None)
+
+
+@pytest.mark.parametrize("is_rebooted", [False, True])
+def test_a_server_that_has_missed_a_release_and_returns_alone_does_not_hide_it(site, is_rebooted):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.stop(1)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.run_for(HOUR_S)
+    lan.stop(0)
+    lan.start(1)
+    back_at = lan.prolong(1, at=1)
+    lan.run_for(HOUR_S)
+    if is_rebooted:
+        lan.crash(1)
+        lan.power_on(1)
+        lan.start(1)
+    lan.start(0)
+    for asked in (0, 1):
+        assert lan.periods(asked, 1) == about(came_at, left_at, back_at, None)
+        assert lan.history(asked, dotted(lan.held[1]), int(left_at) + 600) == []
+
+
+def test_a_period_is_whole_from_any_of_its_moments_after_many_restarts(site):
+    lan = site(1, lease_s=DAY_S)
+    came_at = lan.lease(1)
+    for _ in range(EARLIER_ROWS + 2):
+        lan.stop(0)
+        lan.start(0)
+        renewed_at = lan.prolong(1)
+    assert lan.periods(0, 1) == about(came_at, None)
+    for at in (came_at + 5, renewed_at - 2, renewed_at):
+        assert lan.history(0, dotted(lan.held[1]), int(at)) == lan.history(0, dotted(lan.held[1]))
+
+
+def test_a_release_and_a_new_lease_within_seconds_are_two_periods(site):
+    lan = site(1)
+    came_at = lan.lease(1)
+    lan.run_for(60)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    back_at = lan.lease(1)
+    assert lan.periods(0, 1) == about(came_at, left_at, back_at, None)
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])

@@ -95,7 +95,8 @@ class History:
                 # Version 0.3 ignores such a query, but has nothing to add. So only peers that use IPv6 count as silent.
                 silent = set(filter(self._node.inspect.slots.is_used_by, silent))
             by_node = {**reported, self._node.inspect.address: own}
-            periods = combined(self._reported(row, node) for node, rows in by_node.items() for row in rows)
+            known = (self._reported(row, node) for node, rows in by_node.items() for row in rows)
+            periods = combined(known, bridges=True)
             return self._close_ended(periods).map(lambda closed: self._answer(query, closed, silent))
 
         return both(self.read(query), self._cluster.query_history(query, self._clock())).chain(merge)

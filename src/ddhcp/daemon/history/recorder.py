@@ -35,7 +35,7 @@ from ...dhcp import suboptions
 from ...primitives.identifiers import Address, NodeIdentity
 from ...store.history import PRESENT
 from ...store.history_writer import CORRECTED_WITHIN_S
-from ...store.periods import HistoryRow
+from ...store.periods import BREAK_S, HistoryRow
 from ..host_names import HostNames
 from ..rows import ETHERNET_SIZE
 from .lease_scan import LeaseScan
@@ -61,7 +61,7 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
-        # By address: the holder in the last entry, and the end that the entry allows for.
+        # By address: the holder in the last entry of this run's events, and the end that the entry allows for.
         self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()
         self._to_wall = time.time() - clock()
         self._resumed_at = -math.inf  # after a pause of the machine, which hides when the earlier ACKs were
@@ -108,7 +108,7 @@ class HistoryRecorder:
         """If the last ACK is unknown, a lease's period begins now. But if a peer has sent it, the peer knows better."""
         ack = self._node.inspect.last_ack(lease)
         if lease.state == "leased" and (ack or not self._node.inspect.place(lease.address)):
-            self._save(self._of_ack(lease, *ack or (now, lease.expires_at)))
+            self._save_all(self._of_ack(lease, *ack or (now, lease.expires_at)))
 
     def _follow_clock(self) -> None:
         """After a step of the wall clock, cause a commit, at which the store corrects its times."""
@@ -139,14 +139,14 @@ class HistoryRecorder:
             if lease.state != "leased":
                 rows += self._of_end(lease, ack)
             elif ack is not None and ack[0] >= self._resumed_at:  # a lease is also stored again after a restart
-                rows.append(self._of_ack(lease, *ack))
+                rows += self._of_ack(lease, *ack)
 
     def record(self, lease: StoredLease) -> None:
         """Record an address that a host has registered, which is not kept in the lease store."""
         if not self.retention_s:
             return
         if lease.state == "leased":
-            self._save(self._of_ack(lease, lease.expires_at - lease.granted_s, lease.expires_at))
+            self._save_all(self._of_ack(lease, lease.expires_at - lease.granted_s, lease.expires_at))
         else:
             self._save(self._ending(lease.address, self._holder(lease), lease.expires_at, is_exact=True))
 
@@ -168,7 +168,7 @@ class HistoryRecorder:
         at, ends_at = ack
         holder, until = self._written.get(address, (b"", 0.0))
         if holder != mac or not -ROUNDING_S <= until - ends_at <= self.slack_s + ROUNDING_S:
-            self._save(self._granting(StoredPast(address, mac, at, ends_at + self.slack_s, is_since_boot=True)))
+            self._save_all(self._granting(StoredPast(address, mac, at, ends_at + self.slack_s, is_since_boot=True)))
 
     def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow]) -> None:
         """Add rows that a peer has recorded."""
@@ -210,8 +210,8 @@ class HistoryRecorder:
         lease = self._lease_of(address, holder)
         return lease.term_s if lease is not None and lease.term_s else self._node.subnets.lease_time_at(address)
 
-    def _of_ack(self, lease: StoredLease, at: float, ends_at: float) -> SavePast:
-        """Return the entry for a running lease, whose last ACK was ``at`` a time."""
+    def _of_ack(self, lease: StoredLease, at: float, ends_at: float) -> list[SavePast]:
+        """Return the entries for a running lease, whose last ACK was ``at`` a time."""
         inspect = self._node.inspect
         port = suboptions(lease.relay_info)
         if lease.address >= FIRST_SLOT:
@@ -248,15 +248,29 @@ class HistoryRecorder:
             return []
         return [ending(now, is_exact=ack is not None and lease.state == "released")]
 
-    def _granting(self, past: StoredPast) -> SavePast:
-        now = self._clock()
-        sweep(self._written, lambda _, written: written[1] < now)
-        remember(self._written, past.address, (past.mac, past.until or now), MAX_CACHED_WRITES)
-        return SavePast(past, kept_since=0.0)
+    def _granting(self, past: StoredPast) -> list[SavePast]:
+        """Return the entry of an ACK, after a break if this node may have missed an end before it."""
+        entries = [SavePast(past, kept_since=0.0)]
+        if past.address not in self._written and len(self._written) < MAX_CACHED_WRITES:
+            entries.insert(0, self._ending(past.address, past.mac, past.at - BREAK_S, is_exact=False))
+        if past.at >= self._started_at:
+            self._note_written(past.address, past.mac, past.until or past.at)
+        return entries
 
     def _ending(self, address: Address, holder: bytes, at: float, *, is_exact: bool) -> SavePast:
         self._written.pop(address, None)
+        if is_exact:  # the break before a lease that follows at once would take the place of this end
+            self._note_written(address, b"", at + BREAK_S)
         return SavePast(StoredPast(address, holder, at, at if is_exact else -math.inf, is_since_boot=True), 0.0)
+
+    def _note_written(self, address: Address, holder: bytes, until: float) -> None:
+        now = self._clock()
+        sweep(self._written, lambda _, written: written[1] < now)
+        remember(self._written, address, (holder, until), MAX_CACHED_WRITES)
+
+    def _save_all(self, entries: list[SavePast]) -> None:
+        for entry in entries:
+            self._save(entry)
 
     def _holder(self, lease: StoredLease) -> bytes:
         """Return what the history has in place of the MAC address of a lease's client."""
