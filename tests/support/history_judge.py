@@ -38,6 +38,7 @@ class Message:
 
     mac: str
     server: object
+    server_name: str
     at: float
     until: float
     holding: Holding | None
@@ -64,6 +65,13 @@ class Judge:
                         assert any(abs(ack.at - renewed_at) <= ROUNDING_S for ack in acks), (
                             f"no ACK was sent at {renewed_at}; {case}"
                         )
+                    span = period["began_at"] - ROUNDING_S, (period["ended_at"] or now) + ROUNDING_S
+                    within = [ack for ack in acks if span[0] <= ack.at <= span[1]]
+                    served_by = {ack.server_name for ack in within}
+                    is_server = any(ack.server == server for ack in within)
+                    assert period["node"] in served_by or (period["node"] is None and not is_server), (
+                        f"served by {served_by}; {case}"
+                    )
                 until = math.inf
                 for ack in reversed(acks):
                     until = min(until, ack.until)  # an ACK replaces the last one

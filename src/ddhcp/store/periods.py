@@ -26,13 +26,14 @@ from typing import Final
 from ..primitives.identifiers import Address
 
 BREAK_S: Final = 3  # two nodes date one event up to this far apart
+UNKNOWN_NODE: Final = b"?"
 
 
 @dataclass(slots=True, frozen=True)
 class HistoryRow:
     """A row of the lease history, in Unix time.
 
-    ``node``: the name of the node that served the device, empty for the one that recorded the row.
+    ``node``: the name of the node that served the device, empty for the one that recorded the row, or UNKNOWN_NODE.
     ``is_first_hand``: the named node has reported the row itself.
     """
 
@@ -116,9 +117,9 @@ def _joined(first: HistoryRow, second: HistoryRow) -> HistoryRow:
     )  # fmt: skip
 
 
-def _authority(row: HistoryRow) -> tuple[bool, int, bytes]:
+def _authority(row: HistoryRow) -> tuple[bool, bool, int, bytes]:
     """Rank the reports of who has served a device, in the same way whichever node is asked."""
-    return row.is_first_hand or not row.node, int(row.heard_at), row.node
+    return row.is_first_hand or not row.node, row.node != UNKNOWN_NODE, int(row.heard_at), row.node
 
 
 def _ended_by(period: HistoryRow, row: HistoryRow) -> HistoryRow:

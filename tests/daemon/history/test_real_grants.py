@@ -7,12 +7,15 @@ from contextlib import ExitStack, closing
 import pytest
 
 from ddhcp.core import dotted
+from ddhcp.core.policy import Policy, Reservation
+from ddhcp.daemon.history import recorder
+from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.store import history_writer
-from ddhcp.store.history import EARLIER_ROWS
-from ddhcp.store.periods import HistoryRow, combined
+from ddhcp.store.history import EARLIER_ROWS, HistoryQuery, read_periods
+from ddhcp.store.periods import UNKNOWN_NODE, HistoryRow, combined
 from support.api_host import Host
-from support.history_lan import DAY_S, EPOCH, RETENTION_S, HistoryLan
+from support.history_lan import DAY_S, EPOCH, POOL, RETENTION_S, HistoryLan
 from support.virtual_lan import FIRST_SERVER, VirtualLan, mac
 
 HOUR_S = 3600
@@ -37,6 +40,11 @@ class Site(HistoryLan):
     def prolong(self, device, at=0):
         assert 0 not in self.renew_by_unicast([device], at)
         return self.time()
+
+    def note_forwarded_ack(self, device, at):
+        """Tell a server's history that the server has sent an ACK which another has decided."""
+        daemon, _ = self._enter(at)
+        daemon.recorder.on_hook(("lease", dotted(self.held[device]), mac(device).hex(":")))
 
     def periods(self, number, device, *, fields=("began_at", "ended_at")):
         """Return some fields of a device's periods, oldest first, in one list."""
@@ -195,10 +203,15 @@ def test_a_period_is_whole_from_any_of_its_moments_after_many_restarts(site):
 
 def test_a_release_and_a_new_lease_within_seconds_are_two_periods(site):
     lan = site(1)
+    lan.stop(0)
+    lan.power_on(0)
+    lan.start(0)
     came_at = lan.lease(1)
     lan.run_for(60)
     left_at = lan.time()
-    lan.give_back(1, at=0)
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.RELEASE,)), 54: FIRST_SERVER.to_bytes(4, "big")}
+    lan.client_sends(0, Message(chaddr=mac(1).ljust(16, b"\0"), ciaddr=lan.held[1], options=options))
+    lan.run_for(1.5)
     back_at = lan.lease(1)
     assert lan.periods(0, 1) == about(came_at, left_at, back_at, None)
 
@@ -353,6 +366,7 @@ def test_turning_the_history_on_at_a_restart_begins_the_periods_then(site):
     started_at = lan.time()
     lan.start(0)
     assert lan.periods(0, 1) == about(started_at, None)
+    assert lan.periods(0, 1, fields=("node",)) == ["server0"]
 
 
 @pytest.mark.parametrize("asked", [0, 1])
@@ -411,6 +425,16 @@ def test_renewals_cause_no_commits_for_the_history(tmp_path, monkeypatch, server
     assert commits(RETENTION_S) <= commits(0) + prunings
 
 
+def test_an_overflowing_cache_breaks_no_periods(site, monkeypatch):
+    monkeypatch.setattr(recorder, "MAX_CACHED_WRITES", 1)
+    lan = site(1)
+    for device in (1, 2):
+        lan.lease(device)
+    lan.run_for(60)
+    lan.prolong(1)
+    assert len(read_periods(lan.machines[0].path, HistoryQuery(mac(1)))) == 1
+
+
 def test_a_full_journal_is_settled(site, monkeypatch):
     monkeypatch.setattr(history_writer, "MAX_JOURNAL", 3)
     lan = site(1)
@@ -446,6 +470,51 @@ def test_explain_does_not_doubt_an_end_that_was_stored_exactly():
     said = str(Host(lan, 0).ask("explain", subject=dotted(lan.held[1])))
     assert "is leased to" in said
     assert "sooner" not in said
+
+
+@pytest.mark.parametrize("asked", [0, 1])
+def test_a_reserved_address_is_served_by_the_server_that_sent_the_ack(site, asked):
+    lan = site(2)
+    lan.lease(2, at=0)
+    address = lan.held[2] ^ 1  # in the same block
+    lan.reconfigure(policy=Policy(reservations=(Reservation((mac(1),), address=address),)))
+    lan.run_for(30)
+    lan.lease(1, at=1)
+    lan.run_for(30)
+    assert lan.periods(lan.alone(asked), 1, fields=("address", "node")) == [dotted(address), "server1"]
+
+
+def test_an_ack_is_recorded_although_the_last_entry_allows_for_it_if_that_names_the_partner(site):
+    lan = site(2, lease_s=DAY_S)
+    lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.note_forwarded_ack(1, at=1)
+    assert lan.periods(lan.alone(1), 1, fields=("node",)) == ["server1"]
+
+
+def test_a_server_does_not_claim_the_leases_of_a_peer_whose_name_it_has_forgotten(site):
+    lan = site(1)
+    row = HistoryRow(POOL.prefix, mac(1), lan.time() - 90, lan.time() - 30, lan.time() - 30)
+    lan.machines[0].daemon.recorder.copy(bytes(range(16)), [row])
+    lan.wake(0)
+    assert lan.periods(0, 1, fields=("node",)) == [None]
+
+
+def test_a_new_server_does_not_take_the_bearer_of_a_shortened_lease_for_its_granter(site):
+    lan = site(2, lease_s=DAY_S)
+    lan.lease(1, at=1)
+    lan.set_lease_time(NIGHT_S)
+    lan.prolong(1, at=1)
+    lan.run_for(30)
+    lan.set_retention(lan.alone(0), 0)
+    lan.new_machine(1, 60)
+    lan.start(1)
+    assert lan.periods(1, 1, fields=("node",)) == [None]
+
+
+def test_an_entry_that_names_no_server_does_not_hide_one():
+    rows = [HistoryRow(1, b"m", 0, 0, 99, node=b"attic"), HistoryRow(1, b"m", 9, 9, 99, node=UNKNOWN_NODE)]
+    assert combined(rows)[0].node == b"attic"
 
 
 def test_two_servers_that_have_served_a_device_name_the_same_one():

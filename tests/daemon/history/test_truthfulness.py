@@ -153,7 +153,7 @@ class Story:
         self.lan.give_back(device.number, device.server)
 
     def _tell(self, device, address, number, *details):
-        message = Message(mac(device.number).hex(":").upper(), self.lan.machines[number], *details)
+        message = Message(mac(device.number).hex(":").upper(), self.lan.machines[number], f"server{number}", *details)
         self.judge.messages[dotted(address)].append(message)
 
     # --- servers ------------------------------------------------------------------------------------

@@ -22,7 +22,7 @@ from ...core.ipv6.holder import read_holder
 from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import NodeIdentity
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, read_periods
-from ...store.periods import HistoryRow, combined
+from ...store.periods import UNKNOWN_NODE, HistoryRow, combined
 from ..api.arguments import Arguments, RequestError
 from ..api.families import prefix_argument
 from ..cluster.dispatcher import ClusterDispatcher
@@ -194,5 +194,5 @@ def _period_fields(row: HistoryRow) -> replies.Period:
         "began_at": int(row.began_at),
         "heard_at": int(row.heard_at),
         "ended_at": _end_of(row),
-        "node": hostname_text(row.node),
+        "node": None if row.node == UNKNOWN_NODE else hostname_text(row.node),
     }

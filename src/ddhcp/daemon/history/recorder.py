@@ -35,7 +35,7 @@ from ...dhcp import suboptions
 from ...primitives.identifiers import Address, NodeIdentity
 from ...store.history import PRESENT
 from ...store.history_writer import CORRECTED_WITHIN_S
-from ...store.periods import BREAK_S, HistoryRow
+from ...store.periods import BREAK_S, UNKNOWN_NODE, HistoryRow
 from ..host_names import HostNames
 from ..rows import ETHERNET_SIZE
 from .lease_scan import LeaseScan
@@ -61,7 +61,7 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
-        # By address: the holder in the last entry of this run's events, and the end that the entry allows for.
+        # By address, of this run's last entry: the holder if this node has served it, and the end allowed for.
         self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()
         self._to_wall = time.time() - clock()
         self._resumed_at = -math.inf  # after a pause of the machine, which hides when the earlier ACKs were
@@ -93,11 +93,11 @@ class HistoryRecorder:
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to prune the lease history or record current leases; infinity if never."""
-        self._follow_clock()
-        return 0.0 if self._predating.is_running else self._prune_at
+        return 0.0 if self._predating.is_running or self._has_clock_stepped() else self._prune_at
 
     def run(self, now: float) -> None:
         """Prune rows older than the retention time, and record the leases that predate the history."""
+        self._follow_clock(now)
         if now >= self._prune_at:
             self._prune(now)
         if self._predating.is_running:
@@ -110,16 +110,17 @@ class HistoryRecorder:
         if lease.state == "leased" and (ack or not self._node.inspect.place(lease.address)):
             self._save_all(self._of_ack(lease, *ack or (now, lease.expires_at)))
 
-    def _follow_clock(self) -> None:
+    def _has_clock_stepped(self) -> bool:
+        return abs(time.time() - self._clock() - self._to_wall) > ROUNDING_S
+
+    def _follow_clock(self, now: float) -> None:
         """After a step of the wall clock, cause a commit, at which the store corrects its times."""
-        now = self._clock()
-        to_wall = time.time() - now
-        if self.retention_s and abs(to_wall - self._to_wall) > ROUNDING_S:
+        if self.retention_s and self._has_clock_stepped():
             self._prune_at = now
             if now >= CORRECTED_WITHIN_S:
                 self._resumed_at = now
                 self._written.clear()
-        self._to_wall = to_wall
+        self._to_wall = time.time() - self._clock()
 
     def _prune(self, now: float) -> None:
         if self.retention_s:
@@ -133,7 +134,7 @@ class HistoryRecorder:
         """Add the history of the leases in a batch of store rows to that batch."""
         if not self.retention_s:
             return
-        self._follow_clock()
+        self._follow_clock(self._clock())
         for lease in {row.lease.address: row.lease for row in rows if isinstance(row, SaveLease)}.values():
             ack = self._node.inspect.last_ack(lease)
             if lease.state != "leased":
@@ -174,7 +175,7 @@ class HistoryRecorder:
         """Add rows that a peer has recorded."""
         if not self.retention_s:
             return
-        peer_name = self._node.inspect.name_of(peer).encode()
+        peer_name = self._name_of(peer)
         now = self._clock()
         for sent in rows:
             is_recent = sent.began_at > PRESENT / 2
@@ -212,19 +213,28 @@ class HistoryRecorder:
 
     def _of_ack(self, lease: StoredLease, at: float, ends_at: float) -> list[SavePast]:
         """Return the entries for a running lease, whose last ACK was ``at`` a time."""
-        inspect = self._node.inspect
         port = suboptions(lease.relay_info)
         if lease.address >= FIRST_SLOT:
-            held = inspect.slots.binding(lease)
+            held = self._node.inspect.slots.binding(lease)
             port = {_CIRCUIT_ID: held.interface_id, _REMOTE_ID: held.remote_id}
         # A partner reports the end of its ACK together with any time that a restart has added.
         until = min(ends_at, at + (lease.term_s or math.inf)) + self.slack_s
-        server = inspect.place(lease.address) or lease.allocator  # ``place``: another node at which the client renewed
         past = StoredPast(
             lease.address, self._holder(lease), at, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
-            port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"", is_since_boot=True,
+            port.get(_REMOTE_ID, b""), self._server_of(lease), is_since_boot=True,
         )  # fmt: skip
         return self._granting(past)
+
+    def _server_of(self, lease: StoredLease) -> bytes:
+        """Return the name of the node at which a client has last renewed, b"" for this one."""
+        seen = self._node.inspect.sighting(lease.address)
+        if seen.heard_at is not None:
+            return self._name_of(seen.node)
+        # A lease that predates the history and this run was most likely granted by its allocator.
+        return UNKNOWN_NODE if self._node.inspect.last_ack(lease) else self._name_of(lease.allocator)
+
+    def _name_of(self, node: NodeIdentity) -> bytes:
+        return (self._node.inspect.name_of(node).encode() or UNKNOWN_NODE) if node else b""
 
     def _of_end(self, lease: StoredLease, ack: tuple[float, float] | None) -> list[SavePast]:
         """Return the entry for a lease that is over here, unless its device may still have it.
@@ -249,18 +259,15 @@ class HistoryRecorder:
         return [ending(now, is_exact=ack is not None and lease.state == "released")]
 
     def _granting(self, past: StoredPast) -> list[SavePast]:
-        """Return the entry of an ACK, after a break if this node may have missed an end before it."""
+        """Return the entry of an ACK, after a break if it is the first since the start. A full cache cannot tell."""
         entries = [SavePast(past, kept_since=0.0)]
         if past.address not in self._written and len(self._written) < MAX_CACHED_WRITES:
             entries.insert(0, self._ending(past.address, past.mac, past.at - BREAK_S, is_exact=False))
-        if past.at >= self._started_at:
-            self._note_written(past.address, past.mac, past.until or past.at)
+        self._note_written(past.address, b"" if past.node else past.mac, past.until or past.at)
         return entries
 
     def _ending(self, address: Address, holder: bytes, at: float, *, is_exact: bool) -> SavePast:
-        self._written.pop(address, None)
-        if is_exact:  # the break before a lease that follows at once would take the place of this end
-            self._note_written(address, b"", at + BREAK_S)
+        self._note_written(address, b"", at + BREAK_S)  # or a break would precede this end, and take its place
         return SavePast(StoredPast(address, holder, at, at if is_exact else -math.inf, is_since_boot=True), 0.0)
 
     def _note_written(self, address: Address, holder: bytes, until: float) -> None:
