@@ -14,6 +14,7 @@ from ddhcp.core.records import StoredPast
 from ddhcp.store import disk_space
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import PRESENT, HistoryQuery, read_periods
+from ddhcp.store.history_writer import HistoryWriter
 from ddhcp.store.periods import HistoryRow, combined, end_mark
 from support.history_lan import DAY_S, replace_clocks
 from support.stores import committed, load_store
@@ -116,6 +117,17 @@ def test_on_a_full_disk_the_journal_is_neither_moved_nor_settled(store, clock, m
     clock.uptime_s = 2 * DAY_S
     store.commit([SavePast(None, 0)])
     assert (periods(store), journal_length(store)) == ([(10, 99)], 1)
+
+
+def test_once_the_journal_is_settled_a_commit_does_not_settle_it_again(store, clock, monkeypatch):
+    store.commit([entry(10, 99)])
+    clock.uptime_s = 2 * DAY_S
+    settled = []
+    settle = HistoryWriter.settle
+    monkeypatch.setattr(HistoryWriter, "settle", lambda *given: settled.append(settle(*given)))
+    for at in (DAY_S, DAY_S + 100):
+        store.commit([entry(at, at + 50)])
+    assert (len(settled), journal_length(store)) == (1, 0)
 
 
 def test_an_entry_from_the_future_does_not_hide_when_the_node_stopped(tmp_path, clock):

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Policy, Probe
 from ddhcp.core.records import StoredBlock, StoredClaim
@@ -100,6 +101,13 @@ def test_a_guest_waits_for_a_safer_block_while_the_node_still_learns():
     mesh, roamer = with_only_suspected_addresses()
     mesh.restart(0)
     assert blocks_of(mesh.arrive(0, gap_s=10)).isdisjoint(blocks_of([roamer]))
+
+
+def test_a_guest_does_not_wait_for_the_learning_of_a_server_that_has_left_the_mesh():
+    mesh, roamer = with_only_suspected_addresses()
+    mesh.install_core(0, Node(replace(CONFIG, is_mesh_node=False), random.Random(0)))
+    mesh.restart(0)
+    assert blocks_of(mesh.arrive(0)) == blocks_of([roamer])
 
 
 def test_a_block_that_is_claimed_again_does_not_stand_in_for_a_safer_one():

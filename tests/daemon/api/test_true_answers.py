@@ -105,6 +105,22 @@ def test_explain_gives_the_dns_name_or_its_holder(lan):
         assert said(server, subject)[1] == "Its DNS name is pi.lan."
 
 
+def test_explain_gives_one_dns_name_of_a_device_with_an_ipv4_reservation_and_an_ipv6_lease(lan):
+    server = lan.servers[0]
+    assert lan.client().boot()
+    device = server.ask("latest-leases", family="6")["leases"][0]["mac"]
+    server.ctl("reserve", device, "10.0.0.140")
+    server.dns_name = lambda address: f"at-{address}.lan"
+    explained = server.json("explain", device)
+    assert explained["dns"] == f"Its DNS name is {explained['dns_name']}."
+
+
+def test_a_document_gets_one_warning_of_a_name_that_is_no_host_name(lan):
+    toml = f'subnet = [{{ network = "10.0.0.0/24" }}]\nreservation = [{{ mac = "{DEVICE}", hostname = "küche" }}]'
+    (warning,) = [each for each in lan.servers[0].ask("config-apply", toml=toml)["warnings"] if "küche" in each]
+    assert "is not a host name" in warning
+
+
 def test_explain_gives_the_dns_name_of_a_client_that_has_only_ipv6(lan):
     server = lan.servers[0]
     assert lan.client().boot()
@@ -124,6 +140,8 @@ def test_a_tile_counts_all_devices_and_lists_the_latest(lan, monkeypatch):
     assert [row["address"] for row in answer["leases"]] == [dotted(lan.held[client]) for client in (2, 6, 5, 4)]
     assert (list(answer["by_node"].values()), answer["unplaced"]) == ([4, 2], 0)
     assert server.ask("latest-leases", family="6")["by_node"] == {}
+    lan.give_back(1, at=0)
+    assert list(server.ask("latest-leases")["by_node"].values()) == [3, 2]
     monkeypatch.setattr(latest_leases, "MAX_COUNTED", 5)
     assert server.ask("latest-leases")["by_node"] == {}
 
