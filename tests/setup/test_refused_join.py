@@ -1,4 +1,4 @@
-"""``ddhcp join`` at servers that have no room for another routed peer."""
+"""``ddhcp join`` at servers that have no room for another routed peer, or another block size."""
 
 from unittest.mock import Mock
 
@@ -19,3 +19,18 @@ def test_join_ends_at_once_with_the_refusal_and_can_be_repeated(tmp_path):
     with pytest.raises(StartError, match=r"^No room\."):
         Completion(state).start()
     assert state.instance.unfinished.exists()
+
+
+@pytest.mark.parametrize("is_heard", [False, True])
+def test_a_join_with_another_block_size_names_the_cause_and_the_file(tmp_path, is_heard):
+    problems = [finding("policy-missing", "No subnet."), *[finding("other-swarm", "Blocks of 4.")] * is_heard]
+    state = Mock()
+    state.instance.config = tmp_path / "lan.toml"
+    state.instance.unfinished = tmp_path / "unfinished"
+    state.instance.unfinished.touch()
+    state.instance.wait.return_value = {"problems": [each.as_json() for each in problems]}
+    state.instance.daemon.ask.return_value = {"toml": ""}
+    Completion(state).start()
+    (warning,) = state.dialogue.warn.call_args.args
+    assert ("firewalls" in warning) != is_heard
+    assert warning.startswith(f"Blocks of 4. Set block-bits in {state.instance.config}") == is_heard

@@ -55,6 +55,11 @@ def refusal(status: replies.Status) -> str:
     return next((finding["text"] for finding in status["problems"] if finding["name"] == "too-many-routed"), "")
 
 
+def other_swarm(status: replies.Status) -> str:
+    """Return what a daemon's status says if all other servers have another block size or network, or ""."""
+    return next((finding["text"] for finding in status["problems"] if finding["name"] == "other-swarm"), "")
+
+
 def is_rotating(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it has a new key, and may still sign with the former one."""
     return any(finding["name"] == "rotation-unfinished" for finding in status["problems"])
