@@ -113,6 +113,12 @@ def test_a_restart_reports_no_classic_node_that_is_yet_to_be_heard(tmp_path, mon
     assert village.wait(80, step_s=20) == []
 
 
+def answer_roll_calls(village):
+    mesh = village.mesh
+    clusters = [(village.hosts.get(number) or Host(mesh, number)).api.cluster for number in range(NODES)]
+    mesh.on_memo = lambda number, memo: clusters[number].receive(memo, mesh.now)
+
+
 def silence_after_announcement(village, number):
     """Run until a node announces its claims, and cut it off from then on."""
     mesh = village.mesh
@@ -122,8 +128,10 @@ def silence_after_announcement(village, number):
     mesh.split(number)
 
 
-def test_a_death_is_reported_after_one_missed_announcement_by_a_node_without_copies(tmp_path, monkeypatch):
-    village = Village(tmp_path, monkeypatch, senders=[0], lease_time_s=1800)
+@pytest.mark.parametrize("lease_s", [1800, 3600])
+def test_a_node_without_copies_reports_a_death_in_minutes_whatever_the_lease_time(tmp_path, monkeypatch, lease_s):
+    village = Village(tmp_path, monkeypatch, senders=[0], lease_time_s=lease_s)
+    answer_roll_calls(village)
     silence_after_announcement(village, DEAD)
     assert village.reporters(village.wait(13 * 60, step_s=20)) == [0]
     village.wait(600, step_s=20)
@@ -133,14 +141,23 @@ def test_a_death_is_reported_after_one_missed_announcement_by_a_node_without_cop
 
 def test_a_node_that_answers_after_a_lost_announcement_is_not_reported(tmp_path, monkeypatch):
     village = Village(tmp_path, monkeypatch, senders=[0], lease_time_s=1800)
-    answering = Host(village.mesh, DEAD).api.cluster
-    village.mesh.on_memo = lambda number, memo: number == DEAD and answering.receive(memo, village.mesh.now)
+    answer_roll_calls(village)
     silence_after_announcement(village, DEAD)
     while all(each.state == "up" for each in village.hosts[0].api.health.mesh().members):
         village.wait(20, step_s=20)
     assert village.wait(60, step_s=20) == []
     village.mesh.split()
     assert village.wait(1200, step_s=20) == []
+
+
+@pytest.mark.parametrize(("lease_s", "callers"), [(1800, set()), (3600, {0, 1, 6})])
+def test_only_its_reporters_ask_a_node_that_announces_rarely(tmp_path, monkeypatch, lease_s, callers):
+    village = Village(tmp_path, monkeypatch, senders=set(range(NODES)) - {DEAD}, lease_time_s=lease_s)
+    answer_roll_calls(village)
+    silence_after_announcement(village, DEAD)
+    village.mesh.split()
+    assert village.wait(700, step_s=20) == []
+    assert {each.sender for each in village.mesh.take_packets() if each.receiver == DEAD} == callers
 
 
 def test_a_server_tells_its_peers_whether_it_has_urls():

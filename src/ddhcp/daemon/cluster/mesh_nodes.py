@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 MAX_NAMED: Final = 4  # missing nodes in the status
 REPORTERS: Final = 3  # the nodes that send an alert about a missing one; two of them may fail to deliver it
+QUIET_S: Final = 635.0  # until they ask a node anyway; it announces more rarely only if leases exceed 30 minutes
 
 
 class MeshNodes:
@@ -53,13 +54,14 @@ class MeshNodes:
         """Return the missing nodes about which this node, whose identity is ``own``, sends an alert.
 
         Of the running nodes that send alerts, the first few after a missing one report it, in the order of identities.
-        They also call the roll of a node that is only overdue, which counts as missing once it has not answered.
+        They also call the roll of one that is only overdue or quiet, which counts as missing once it has not answered.
         """
         missing = {x.address for x in self.missing}
-        silent = {x.address: x for x in self.members if x.address in missing or x.state == "silent"}
+        silent = missing.union(x.address for x in self.members if x.state == "silent")
         senders = sorted([own, *(x.address for x in self.members if x.sends_alerts and x.address not in silent)])
         place = senders.index(own)
-        own_part = [x for x in silent.values() if (place - bisect(senders, x.address)) % len(senders) < REPORTERS]
+        watched = [x for x in self.members if x.address in silent or (x.state == "up" and x.heard_ago_s > QUIET_S)]
+        own_part = [x for x in watched if (place - bisect(senders, x.address)) % len(senders) < REPORTERS]
         self._call_roll(x.address for x in own_part if x.reads_memos and not _is_lost(x))
         return [x for x in own_part if x.address in missing]
 

@@ -1,4 +1,4 @@
-"""Ask mesh nodes that have missed an announcement whether they run, so that an alert need not wait for two more."""
+"""Ask mesh nodes that have not been heard for a while whether they run, so that an alert need not wait any longer."""
 
 from __future__ import annotations
 
