@@ -112,6 +112,45 @@ def test_the_board_moves_although_it_names_its_dead_server():
     assert board.request(FIRST_SERVER, RESERVED) == [(1, c.ACK)]
 
 
+@pytest.mark.parametrize("is_reserved", [False, True])
+def test_behind_a_relay_the_board_gets_the_offer_once_it_has_named_its_dead_server_in_vain(is_reserved):
+    board = Board(ROUTER)
+    if is_reserved:
+        board.reserve()
+    board.lan.kill(0)
+    assert board.request(FIRST_SERVER) == [(1, c.NAK if is_reserved else c.ACK)]
+    for pause_s, answers in ((0, []), (70, []), (0, [(1, c.ACK)])):
+        board.lan.run_for(pause_s)
+        ((_, offer),) = board.send(c.DISCOVER, board.address)
+        assert offer.yiaddr == (RESERVED if is_reserved else board.address)
+        assert board.request(FIRST_SERVER, offer.yiaddr) == answers
+
+
+def test_q3_behind_a_relay_starting_over_wins_no_answer_for_another_servers_offer():
+    board = Board(ROUTER)
+    board.reserve()
+    board.lan.kill(0)
+    for server, wanted in (*[(FIRST_SERVER, RESERVED - 1)] * 2, (FIRST_SERVER, RESERVED), (ROUTER, RESERVED)):
+        board.send(c.DISCOVER, 0)
+        assert board.request(server, wanted) == []
+
+
+@on_link_and_relayed
+def test_a_board_that_renews_twice_a_minute_moves_to_its_reservation(relay):
+    board = Board(relay)
+    assert (0, c.ACK) in board.request(FIRST_SERVER)
+    board.reserve()
+    assert board.request(FIRST_SERVER) == [(0, c.NAK)]
+
+
+def test_behind_a_relay_a_repeated_selection_is_not_refused_for_a_reservation():
+    board = Board(ROUTER)
+    board.send(c.DISCOVER, 0)
+    assert board.request(FIRST_SERVER) == [(0, c.ACK)]
+    board.reserve()
+    assert board.request(FIRST_SERVER) == [(0, c.ACK)]
+
+
 def test_a_lease_from_a_former_server_is_renewed_but_never_refused():
     board = Board()
     assert board.request(ROUTER, at=0) == [(0, c.ACK)]

@@ -258,7 +258,7 @@ class Server(Component):
         address = exchange.requested or exchange.in_use
         if self._is_renewal(exchange, address, now):
             exchange.in_use = address
-        elif self._means_this_server(exchange, address) or self._admission.admit_selection(exchange, now):
+        elif self._means_this_server(exchange, address, now) or self._admission.admit_selection(exchange, now):
             exchange.is_selecting = True
             exchange.requested = address or None
             exchange.in_use = exchange.request.ciaddr = NO_ADDRESS  # some clients fill in ciaddr while they select
@@ -279,21 +279,32 @@ class Server(Component):
         if not exchange.relay and not names_other:
             # An unreachable partner may have granted a lease that this node does not know.
             return (has_lease or names_absent) and not self._load_balancer.has_discovered(exchange, now)
-        # Here a repeated selection looks the same, so the client must have been silent.
-        if not has_lease or self._load_balancer.has_heard(exchange, now):
+        # Here a repeated selection looks the same, so there must be no recent sign of one.
+        if not has_lease or self._load_balancer.has_discovered(exchange, now):
+            return False
+        recent = self._decisions.recent(exchange.chaddr, now)
+        if any(each.message == "DISCOVER" or each.reason == "other-server-chosen" for each in recent):
             return False
         # The named server may be one that this node has replaced, or a partner whose death it has yet to notice. If
         # that server runs, a second ACK is as harmless as after a rebind, but a NAK could disturb its client.
         return not names_other or (not exchange.relay and self._may_keep(exchange, address))
 
-    def _means_this_server(self, exchange: Exchange4, address: Address) -> bool:
-        """Return whether a client that has an address accepts this node's offer, but names an unreachable partner."""
-        if not exchange.has_source:
-            return False
+    def _means_this_server(self, exchange: Exchange4, address: Address, now: float) -> bool:
+        """Return whether a client accepts this node's offer, but names an unreachable partner.
+
+        That partner may only be cut off, and have offered the same address. But its client would send from no address.
+        A relay hides the source, so there the client must have asked in vain, and started over.
+        """
         partner = self._named_partner(exchange.request)
         lease = self._leases.at(address)
         is_offered = lease is not None and lease.state in ACTIVE and exchange.owns(lease)
-        return partner is not None and partner.is_unreachable and is_offered
+        if partner is None or not partner.is_unreachable or not is_offered:
+            return False
+        if not exchange.relay:
+            return exchange.has_source
+        recent = self._decisions.recent(exchange.chaddr, now)
+        has_asked = any(each.reason == "other-server-chosen" and each.address == address for each in recent)
+        return has_asked and self._decisions.is_discovering(exchange.chaddr, now)
 
     def _needs_write(self, address: Address, now: float) -> bool:
         """Return whether renewing ``address`` now would extend the lease beyond its stored expiry.

@@ -140,6 +140,10 @@ class Decisions:
         latest = self.latest(chaddr)
         return latest is not None and latest.message == "DISCOVER" and now <= latest.at + DISCOVERED_WITHIN_S
 
+    def recent(self, chaddr: bytes, now: float) -> list[Decision]:
+        """Return the outcomes of a client's messages that may belong to the selection of an offer under way."""
+        return [each for each in self._latest.get(chaddr, ()) if now <= each.at + DISCOVERED_WITHIN_S]
+
     def since(self, at: float) -> list[tuple[bytes, Decision]]:
         """Return the latest outcome of each client that was heard since ``at``, the most recent first."""
         return [(chaddr, history[-1]) for chaddr, history in self._latest.items() if history[-1].at >= at][::-1]

@@ -35,7 +35,7 @@ from ...identity.peer import Peer
 from ...membership.failure_detection import SLOT_ALONE, is_own_slot
 from ...pool import FIRST_SLOT, dotted
 from ...state.component import Component, State
-from ...state.decision_log import DISCOVERED_WITHIN_S, MAX_NAME_BYTES
+from ...state.decision_log import MAX_NAME_BYTES
 from ...state.internal_events import OtherServerChosen, UnknownPartnerServes
 from ...state.lease import OFFERED
 from ..replies4 import Exchange4
@@ -300,7 +300,7 @@ class LoadBalancer(Component):
             return  # Arduino's library names its first server even after that has stopped
         selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
-            if waiting is None and server.peer.partner_address and not self.has_heard(exchange, now):
+            if waiting is None and server.peer.partner_address and not self._has_heard(exchange, now):
                 self._last_offers.on_loss()
             if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
@@ -311,10 +311,9 @@ class LoadBalancer(Component):
             has_discovered = waiting is not None or self.has_discovered(exchange, now)
             self._report_unknown(exchange, server_id, has_discovered)
 
-    def has_heard(self, exchange: Exchange4, now: float) -> bool:
+    def _has_heard(self, exchange: Exchange4, now: float) -> bool:
         """Return whether this node has recently handled any message of the client, which may repeat its REQUEST."""
-        latest = self._decisions.latest(exchange.chaddr)
-        return (latest is not None and now <= latest.at + DISCOVERED_WITHIN_S) or self.has_discovered(exchange, now)
+        return bool(self._decisions.recent(exchange.chaddr, now)) or self.has_discovered(exchange, now)
 
     def has_discovered(self, exchange: Exchange4, now: float) -> bool:
         """Return whether this node has recently handled or deferred a DISCOVER of the client."""
