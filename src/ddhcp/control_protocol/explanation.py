@@ -106,9 +106,7 @@ def _name_filter(name: str) -> Callable[[Row], bool]:
     """Build a filter for clients with this host name or identifier."""
     if forms := read_forms(name):
         return lambda row: not forms.isdisjoint(identifiers_of(row))
-    return lambda row: (
-        is_called(name, row["hostname"]) or ("called" in row and is_called(name, row["label"], row["called"]))
-    )
+    return lambda row: is_called(name, row["hostname"], row.get("label"), row.get("called"))
 
 
 def _ipv6_subjects(subject: str, explained: replies.LocalExplanation, clients: Sequence[Row]) -> list[str]:

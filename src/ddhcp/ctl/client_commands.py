@@ -15,8 +15,8 @@ from __future__ import annotations
 import argparse
 import contextlib
 import sys
-from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ..console.durations import duration
 from ..control_protocol import commands
@@ -276,7 +276,12 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Printed:
 def label(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Set or remove the label of a device."""
     client = ClientLookup(daemon, options.subject)
-    device = client.require_device()[0]
+    outcome = f"is labelled {options.text}" if options.text else "has no label"
+    hosts = client.called_reservations
+    listed = [name for host in hosts for name in reserved_device(host)]
+    if not listed and (edit := _edit_called(daemon, options, hosts, {"name": options.text})):
+        return _report(options, edit, f"{options.subject} {outcome}.")
+    device = listed[0] if listed and not client.is_name else client.require_device()[0]
     if read_identifier(device) and not daemon.reservations(device)["hosts"]:
         # Outside a reservation, a label can only be stored under a MAC address. A lease may reveal that address.
         device = next(map(device_of, client.leases_of(device)), device)
@@ -287,7 +292,6 @@ def label(daemon: Daemon, options: argparse.Namespace) -> Printed:
         _ask(daemon, options, commands.RESERVE_HOST, mac=device, label=options.text, subnet=subnet, limit=limit)
         for subnet in (subnets if len(subnets) > 1 else (None,))
     ]
-    outcome = f"is labelled {options.text}" if options.text else "has no label"
     return _report(options, answers[-1], f"{device} {outcome}.")
 
 
@@ -307,10 +311,9 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
         return _say(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
-    if keys := _entries_to_deny(daemon, client, is_removal=options.remove):
-        values = {"deny": "" if options.remove else "true"}
-        edits = [_ask(daemon, options, commands.SET_ENTRY, form="reservation", key=key, values=values) for key in keys]
-        return _report(options, edits[-1], f"{options.subject} {outcome}, whichever MAC address it has.")
+    hosts = [host for host in client.called_reservations if host["deny"] or not options.remove]
+    if edit := _edit_called(daemon, options, hosts, {"deny": "" if options.remove else "true"}):
+        return _report(options, edit, f"{options.subject} {outcome}, whichever MAC address it has.")
     names = client.require_device_preferring_mac()  # the deny list has only MAC addresses
     if options.remove and not client.called_reservations:
         # A device that shared its MAC address with others was denied by its identifier, and must be allowed by it too.
@@ -319,15 +322,31 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
             names = (exact_name,)
     command = commands.ALLOW if options.remove else commands.DENY
     answers = [_ask(daemon, options, command, mac=name, device_name=client.name, affected=True) for name in names]
-    return _report(options, answers[-1], *(f"{name} {outcome}." for name in names))
+    lines = [f"{name} {outcome}." for name in names]
+    if not options.remove and (called := _called(client, names[0])):
+        lines.append(f"Under another MAC address it is still served, by the reservation for the name {called}.")
+    return _report(options, answers[-1], *lines)
 
 
-def _entries_to_deny(daemon: Daemon, client: ClientLookup, *, is_removal: bool) -> list[str]:
-    """Return the keys of the shared reservations to deny or allow as a whole, since their device may change its MAC."""
-    hosts = [host for host in client.called_reservations if host["deny"] or not is_removal]
+def _called(client: ClientLookup, device: str) -> str | None:
+    """Return the name by which a device's reservation knows it, if there is one."""
+    names = [name for host in client.reservations for name in host.get("called", ()) if client.mac]
+    return names[0] if names else next((row["called"] for row in client.leases_of(device) if "called" in row), None)
+
+
+def _edit_called(
+    daemon: Daemon, options: argparse.Namespace, hosts: Iterable[Mapping[str, Any]], values: Object
+) -> replies.Change | None:
+    """Set fields in the shared ones among reservations that have ``called``. Returns the last reply, if any."""
     names = {host["called"][0] for host in hosts}
-    found = [daemon.ask(commands.CONFIG_ENTRIES, form="reservation", about=name) for name in sorted(names)]
-    return [entry["key"] for reply in found for entry in reply["entries"] if "called" in entry["values"]]
+    keys = [
+        entry["key"]
+        for name in sorted(names)
+        for entry in daemon.ask(commands.CONFIG_ENTRIES, form="reservation", about=name)["entries"]
+        if name in entry["values"].get("called", "")
+    ]
+    edits = [_ask(daemon, options, commands.SET_ENTRY, form="reservation", key=key, values=values) for key in keys]
+    return edits[-1] if edits else None
 
 
 def release(daemon: Daemon, options: argparse.Namespace) -> Printed:

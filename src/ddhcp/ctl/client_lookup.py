@@ -85,14 +85,24 @@ class ClientLookup:
             if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"), *row.get("called", ()))
         ]
 
-    @property
+    @cached_property
     def called_reservations(self) -> list[Mapping[str, Any]]:
-        """The reservations that have the subject as their name, and know their device by the name that it sends."""
-        return [host for host in self.reservations if host.get("called")] if self.is_name else []
+        """The reservations for which a name or address stands, if they know their device by the name that it sends."""
+        if self.mac or self.identifier:
+            return []
+        leases: Sequence[client_ids.Row] = self.leases6 if self.address6 else []
+        if self.address:
+            leases = [lease for lease in self._leases(self.address) if lease["address"] == self.address]
+        hosts = self.reservations
+        if leases and (leases[0]["state"] == "leased" or not hosts):  # an address means the client that has leased it
+            called = leases[0].get("called")
+            hosts = self._daemon.reservations(called)["hosts"] if called else []
+        return [host for host in hosts if host.get("called")]
 
     def present_macs(self) -> DeviceNames:
         """Return the MAC addresses of the running leases of :attr:`called_reservations`, or else of the last one."""
-        leases = self._leases(self._subject) if self.called_reservations else []
+        hosts = self.called_reservations
+        leases = self._leases(self._subject if self.is_name else hosts[0]["called"][0]) if hosts else []
         latest = running(leases) or latest_first(leases)[:1]
         return tuple(dict.fromkeys(lease["mac"] for lease in latest))
 
@@ -168,14 +178,14 @@ class ClientLookup:
 
         The order is: reservations, active IPv4 leases, ended IPv4 leases, DHCPv6 leases, and the daemon's names of
         denied and refused devices. But an IPv4 address first means the client with the active lease, unless
-        ``prefer_reservation`` is set.
+        ``prefer_reservation`` is set, or that client's reservation has ``called``.
         """
         if self.mac:
             return {(self.mac,): None}
         if self.identifier:
             return {(self._identifier_text(self.identifier),): None}
         reserved = self._devices_by_reservation()
-        is_holder_meant = self.address is not None and not prefer_reservation
+        is_holder_meant = self.address is not None and not prefer_reservation and not self.called_reservations
         if reserved and not is_holder_meant:
             return reserved
         if leased := self._devices_by_ipv4_lease(may_have_ended=not reserved):

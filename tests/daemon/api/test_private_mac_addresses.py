@@ -137,20 +137,58 @@ def test_a_phone_whose_lease_has_ended_is_known_by_its_last_mac_address(lan):
 def test_a_phone_that_was_denied_by_its_mac_address_is_allowed_by_its_label(lan):
     change_mac_twice(lan, KINDS["name-and-address"])
     server = lan.servers[1]
+    assert "another MAC address" not in server.ctl("deny", "02:00:5e:10:00:66")
+    server.ctl("deny", "--remove", "02:00:5e:10:00:66")
     server.ctl("deny", MACS[0])
     assert get(server, "devices?show=reserved")["devices"][0]["state"] == "leased"
     server.ctl("deny", "--remove", MACS[0])
-    server.ctl("deny", FIXED)
+    assert "another MAC address" in server.ctl("deny", MACS[-1])
     assert [row["mac"] for row in server.json("deny")["denied"]] == [MACS[-1]]
     server.ctl("deny", "--remove", LABEL)
     assert is_renewed(lan)
 
 
-def test_a_phone_in_the_servers_own_file_is_denied_by_its_present_mac_address(lan):
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_phones_address_stands_for_its_reservation(lan, kind):
+    address = change_mac_twice(lan, KINDS[kind])
+    server = lan.servers[1]
+    server.ctl("label", address, "Anna")
+    assert [host["label"] for host in server.json("reserve")["hosts"]] == ["Anna"]
+    server.ctl("deny", address)
+    assert lan.residents.boot(Device(NAME, 904), attempts=1) is None
+    lan.residents.release(PHONES[-1])
+    server.ctl("deny", "--remove", address)
+    assert lan.residents.boot(Device(NAME, 904))
+
+
+def test_a_reservation_for_one_word_of_the_phones_name_is_not_denied_with_it(lan):
+    server = lan.servers[0]
+    server.ask("config-merge", toml="".join(f'[[reservation]]\ncalled = "{x}"\nname = "{x}!"\n' for x in ("a b", "b")))
+    server.ctl("deny", "a b")
+    assert server.ctl("deny") == "a b\n"
+
+
+def test_the_reserved_address_stands_for_the_reservation_in_a_move(lan):
+    change_mac_twice(lan, KINDS["mac-and-address"])
+    lan.servers[0].ctl("reserve", FIXED, f"{HOME}21")
+    assert [host["address"] for host in lan.servers[0].json("reserve")["hosts"]] == [f"{HOME}21"]
+
+
+def test_the_phones_address_stands_for_another_device_that_still_leases_it(lan):
+    laptop = Device("laptop", 950)
+    address = lan.residents.boot(laptop)
+    server = lan.servers[0]
+    server.ask("config-merge", toml=KINDS["mac-and-address"].replace(FIXED, address))
+    server.ctl("deny", address)
+    assert server.ctl("deny") == f"{laptop.mac.hex(':').upper()}  laptop\n"
+
+
+@pytest.mark.parametrize("subject", [LABEL, FIXED])
+def test_a_phone_in_the_servers_own_file_is_denied_by_its_present_mac_address(lan, subject):
     for server in lan.servers:
         reload(server, KINDS["mac-and-address"])
     change_mac_twice(lan, 'dhcp.lease-time = "2h"')
-    assert f"{MACS[-1]} is denied" in lan.servers[0].ctl("deny", LABEL)
+    assert re.search(f"{MACS[-1]} is denied.*another MAC address", lan.servers[0].ctl("deny", subject), re.DOTALL)
     assert not is_renewed(lan)
 
 
@@ -206,6 +244,41 @@ def test_the_devices_page_says_when_it_will_move(lan, subject):
     server.ctl("reserve", subject, FIXED)
     for page in (address, MACS[0]):
         assert f"it has {address}, and moves to the reserved address" in get(server, f"devices/{page}")["move"]
+
+
+@pytest.mark.parametrize("match", ['client-id = "01:02:03"', f'called = "{NAME}"\nmac = "{MACS[0]}"'])
+def test_explain_tells_of_the_move_however_the_device_is_named(lan, match):
+    phone = Device(NAME, 902, client_id=b"\1\2\3")
+    address = lan.residents.boot(phone)
+    lan.servers[0].ask("config-merge", toml=f'[[reservation]]\n{match}\naddress = "{FIXED}"\nname = "{LABEL}"')
+    for server in lan.servers:
+        for subject in (NAME, LABEL, "id:01:02:03", MACS[1], address):
+            said = " ".join(server.json("explain", subject)["because"])
+            assert f"reserves {FIXED} for it. It does not have that now: it has {address}, and moves" in said, subject
+    assert lan.residents.boot(phone) == FIXED
+    assert " ".join(server.json("explain", FIXED)["because"]).count("reserves") == 1
+
+
+def test_explain_promises_no_move_to_an_address_in_another_subnet(lan):
+    other = '[[subnet]]\nnetwork = "10.9.0.0/24"\nranges = "10.9.0.10-10.9.0.19"\nrelays = "10.9.0.1"\n'
+    lan.servers[0].ask("config-merge", toml=f'{other}{CALLED}address = "10.9.0.5"')
+    assert "moves" not in lan.servers[0].ctl("explain", lan.residents.boot(PHONES[0]))
+
+
+def test_a_lease_that_has_run_out_during_an_outage_is_not_the_devices_any_more(lan):
+    lan.servers[0].ask("config-merge", toml='dhcp.lease-time = "60s"')
+    former = lan.residents.boot(PHONES[0])
+    owner = int(not lan.servers[0].json("leases", "--here")["leases"])
+    server = lan.servers[1 - owner]
+    assert former in server.ctl("leases"), "the owner reports the lease"
+    lan.kill(owner)
+    server.ctl("reserve", MACS[0], FIXED)
+    lan.pass_time(60)
+    assert lan.residents.boot(PHONES[0]) == FIXED
+    assert [row["address"] for row in server.json("leases", "--state", "leased")["clients"]] == [FIXED]
+    said = " ".join(server.json("explain", NAME)["because"])
+    assert (f"has {FIXED}" in said, f"has {former}" in said) == (True, False)
+    assert [row["address"] for row in server.json("reserve", NAME, f"{HOME}21")["affected"]] == [FIXED]
 
 
 def test_a_search_for_leases_names_a_refused_device(lan):

@@ -110,8 +110,8 @@ class ClientList:
         if _state(client) != "leased":
             return b""
         source, seen = self._last_seen(client)
-        if isinstance(source, ReportedLease) and source.at + source.client.left_s <= now:
-            return b""  # a silent node's last report is kept
+        if isinstance(source, ReportedLease) and _has_run_out(source, now):
+            return b""
         if seen is None or not inspect.locates(seen):
             return b""
         return seen.node or inspect.address
@@ -181,7 +181,7 @@ class ClientList:
         replicas, next_replica = self._replicas(first, limit, private, now)
         # Begin with the peers' reports. This node's lease replaces a report, unless only the report is of a running
         # lease. A replica fills a gap, or replaces an outdated report.
-        chosen: dict[int, AnyClient] = {reported.client.address: reported for reported in reports}
+        chosen: dict[int, AnyClient] = {each.client.address: each for each in reports if not _has_run_out(each, now)}
         for lease in own_leases:
             reported = chosen.get(lease.address)
             runs_at_peer = isinstance(reported, ReportedLease) and reported.client.state == "leased"
@@ -211,12 +211,15 @@ class ClientList:
         mac = read_mac(subject)
         wanted = subject.strip().lower()
         names = self._leases.names()
-        hosts = [host for host in self._node.config.policy.hosts.special if host.hostnames and is_about(subject, host)]
+        hosts = [host for host in self._node.config.policy.hosts.special if is_about(subject, host)]
+        listed = set() if self._ipv6 else {each for host in hosts for each in (*host.client_ids, *host.duids)}
 
         def matches(client: AnyClient) -> bool:
             if mac is not None:
                 return (client.chaddr if isinstance(client, StoredLease) else client.client.mac)[:ETHERNET_SIZE] == mac
             if hosts and names.called_host(self._lease(client), is_report=isinstance(client, ReportedLease)) in hosts:
+                return True
+            if listed and not listed.isdisjoint(self._identifiers(client)):
                 return True
             name = names.of(client) if isinstance(client, StoredLease) else client.client.name
             return (hostname_text(name) or "").lower() == wanted
@@ -327,6 +330,11 @@ class ClientList:
             "taken_over": len(silent - awaited),  # silent, but declared down or retired
             "too_many_clients": result is not None and result.is_truncated,
         }
+
+
+def _has_run_out(reported: ReportedLease, now: float) -> bool:
+    """Return whether a lease that was reported as running has reached its end. A silent node's last report is kept."""
+    return reported.client.state == "leased" and reported.at + reported.client.left_s <= now
 
 
 def _is_newer(replica: StoredLease, listed: AnyClient | None) -> bool:

@@ -26,6 +26,7 @@ from ...core import Node, Pool, dotted
 from ...core import events as e
 from ...core.policy import Reservation
 from ...core.pool import FIRST_SLOT
+from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
@@ -387,7 +388,7 @@ class Api:
 
         now = self._clock()
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
-        reservation = self._hosts.explain(chaddr, self.host_names().finder, now)
+        reservation = self._hosts.explain(chaddr, self._node.inspect.record_of(chaddr), self.host_names().finder, now)
         explained = explain_client(self._node, self._pool, chaddr, now, row, reservation)
         if self._has_ipv6:
             explained = self._explainer6.with_device(explained, chaddr)
@@ -402,6 +403,7 @@ class Api:
     def _explain_ipv4_address(self, address: Address) -> replies.LocalExplanation:
         """Describe an address, the DHCPv6 messages of the client that has leased it, and last its block."""
         from .explain import explain_address, with_block, with_denial
+        from .given_options import given_options
 
         now = self._clock()
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
@@ -411,15 +413,21 @@ class Api:
             explained = with_denial(explained, self._node, lease.chaddr)
             if self._has_ipv6:
                 explained = self._explainer6.with_holder(explained, lease.chaddr)
-        if address in self._pool and (options := self._given_options(address, now)):
-            explained["options"] = options
+        running, _ = self.clients.running(address, 1, now) if address in self._pool else ([], None)
+        if running and running[0].address == address:
+            explained["because"] = self._pending_move(running[0], now) + explained["because"]
+            if options := given_options(self._node, running[0]):
+                explained["options"] = options
         return self._with_dns_name(with_block(explained, self._node, address, now), address)
 
-    def _given_options(self, address: Address, now: float) -> replies.GivenOptions | None:
-        from .given_options import given_options
-
-        leases, _ = self.clients.running(address, 1, now)
-        return next((given_options(self._node, lease) for lease in leases if lease.address == address), None)
+    def _pending_move(self, lease: StoredLease, now: float) -> list[str]:
+        """Describe the reservation of a lease's client, if that is for another address of the same subnet."""
+        finder = self.host_names().finder
+        host = finder.of_lease(lease)
+        if host is None or host.address is None or host.address == lease.address:
+            return []
+        is_same_subnet = self._node.subnets.network_at(host.address) == self._node.subnets.network_at(lease.address)
+        return self._hosts.explain(lease.chaddr, lease, finder, now) if is_same_subnet else []
 
     def _with_dns_name(self, explained: replies.LocalExplanation, address: int) -> replies.LocalExplanation:
         if name := self._host.dns_name(address):

@@ -22,6 +22,7 @@ from ...core.host_table import CLIENT_ID, DUID, NAME
 from ...core.inspection.service import LEFT_TO_OTHERS
 from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
+from ...core.records import StoredLease
 from ...dhcp import keys
 from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
@@ -243,8 +244,8 @@ class ReservationList:
         # DHCPv6 clients are logged too, under a made-up chaddr.
         return [chaddr for chaddr in chaddrs if self._node.inspect.slots.client(chaddr) is None]
 
-    def explain(self, chaddr: bytes, finder: HostFinder, now: float) -> list[str]:
-        """Describe a client's host reservation, and why the client does not have the reserved address."""
+    def explain(self, chaddr: bytes, lease: StoredLease | None, finder: HostFinder, now: float) -> list[str]:
+        """Describe the reservation of a client, which has or had ``lease``, and why it lacks the reserved address."""
         mac = chaddr[:ETHERNET_SIZE]
         node = self._node
         key = RESERVATION + mac.hex(":")
@@ -253,10 +254,8 @@ class ReservationList:
             return [
                 f"The shared configuration reserves {what} for it, but that is not in force on this server: {reason}."
             ]
-        lease = node.inspect.record_of(chaddr)
-        host = next(iter(node.config.policy.hosts.with_mac(mac)), None)
-        if host is None and lease is not None:
-            host = finder.of_lease(lease)
+        host = finder.of_lease(lease) if lease is not None else None
+        host = host or next(iter(node.config.policy.hosts.with_mac(mac)), None)
         if host is None or host.address is None:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
@@ -265,15 +264,14 @@ class ReservationList:
         withheld = why_reserved_is_withheld(node.inspect, host.address, "That address", now)
         has_blocking_lease = node.inspect.forecast.at(host.address, now).is_bound
         is_explained = bool(withheld) and not has_blocking_lease
-        why = "" if is_explained else self._why_not(chaddr, host.address, now)
+        why = "" if is_explained else self._why_not(chaddr, lease, host.address, now)
         lack = f". It does not have that now: {why}" if why else ""
         return [f"{who} reserves {dotted(host.address)} for it{lack}.", *withheld]
 
-    def _why_not(self, chaddr: bytes, address: Address, now: float) -> str:
+    def _why_not(self, chaddr: bytes, own_lease: StoredLease | None, address: Address, now: float) -> str:
         """Return why a device lacks its reserved address; empty if nothing prevents it."""
         inspect = self._node.inspect
         lease = inspect.record(address)
-        own_lease = inspect.record_of(chaddr)
         if lease is not None and lease.state == "leased" and lease.chaddr == chaddr:
             return ""
         if address in self._node.held():
@@ -288,7 +286,8 @@ class ReservationList:
         if unavailable is not None:
             return f"the address was unavailable at its last request ({unavailable['reason']})"
         if own_lease is not None and own_lease.state == "leased":
-            return f"it has {dotted(own_lease.address)}, and moves to the reserved address soon after its next renewal"
+            when = "soon after its next renewal, or near the lease's end if its server is down"
+            return f"it has {dotted(own_lease.address)}, and moves to the reserved address {when}"
         latest = self._node.decisions.latest(chaddr)
         if latest is not None and latest.reason in LEFT_TO_OTHERS and latest.address != address:
             return "it uses another server's address, and is offered the reserved one when it starts over"
