@@ -153,6 +153,45 @@ def test_a_device_with_a_bad_mac_address_is_no_footer(rows: tuple[str, ...]) -> 
         read_reservations(numbered(*rows), "f.csv")
 
 
+@pytest.mark.parametrize("text", ["02:00:5e:10:00", "O2:00:5e:10:00:01", "02 00 5e 10 00", "02005E10000"])
+@pytest.mark.parametrize("row", ["printer,{}", "{},printer", "{}"])
+def test_a_device_with_a_bad_mac_address_is_no_heading(row: str, text: str) -> None:
+    with pytest.raises(CtlError, match=r"^f.csv: row 2: .* is not a MAC address"):
+        read_reservations(numbered("Our devices", row.format(text), row.format("MAC")), "f.csv")
+
+
+@pytest.mark.parametrize(
+    ("top", "named"),
+    [
+        ("Our devices", []),
+        ("12.04.26 09:00", []),
+        ("10.10.10.10/24", ["1"]),
+        ("#02:00:5e:10:00,,old", ["1"]),
+        ("VLAN10", ["1"]),
+        ("Dec2026", ["1"]),
+        ("MAC-cím,IPv4-cím,Név", ["1"]),
+        ("1122334455,,printer", ["1"]),
+        ("mac,IPv4Address,name", []),
+    ],
+)
+def test_a_title_refuses_no_file_and_is_named_if_it_may_be_a_device(top: str, named: list[str]) -> None:
+    sheet = read_reservations(f"{top}\n{MAC},{ADDRESS},nas".encode(), "f.csv")
+    assert ([host["name"] for host in sheet.hosts], sheet.ignored_rows) == (["nas"], named)
+
+
+@pytest.mark.parametrize("digits", ["202701041620", "20270104-1620", "2027-01-04-16-20"])
+@pytest.mark.parametrize("mac", ["02005e100016", "02:00:00:10:00:16", "0200.0010.0016", "020000-100016"])
+def test_a_column_spelt_as_mac_addresses_wins_over_one_of_digits(digits: str, mac: str) -> None:
+    sheet = read_reservations(f"{digits},n22,{mac},{ADDRESS}".encode(), "f.csv")
+    assert (sheet.hosts[0]["mac"][-8:], sheet.hosts[0]["name"]) == ("10:00:16", "n22")
+    assert sheet.ignored_columns == ["column 1"]
+
+
+def test_one_mac_address_without_letters_does_not_disqualify_its_column() -> None:
+    sheet = read_reservations(numbered("020000100016,nas,MAC", "02005e100017,tv,MAC"), "f.csv")
+    assert [host["mac"] for host in sheet.hosts] == ["02:00:00:10:00:16", "02:00:5e:10:00:17"]
+
+
 @pytest.mark.parametrize(
     ("rows", "cells"),
     [

@@ -34,6 +34,7 @@ MAX_ERRORS = 20  # bad rows that are listed
 _MAX_HEADING = 40  # characters quoted
 _MAX_TITLE_ROWS = 100  # rows that are searched for the start of the table
 _MAX_LABEL = 64  # characters of a name that becomes a label
+_MIN_GARBLED_MAC = 10  # characters; a shorter text above the table may be a title, such as "Dec2026"
 _DELIMITERS = ",;\t|"
 # For each field, patterns of its column heading in lower case, without accents or punctuation. Earlier patterns win.
 _HEADINGS = {
@@ -74,9 +75,12 @@ _MAC_IN_TEXT = re.compile(r"\b[0-9a-f]{2}([:-][0-9a-f]{2}){5}\b", re.IGNORECASE)
 _DAY = r"(\w{1,4}[./ -]){2}\d{1,4}"  # without a time beside it, this may be a mistyped address
 _TIME = r"\d\d?([:.]\d\d){1,2}"
 _DATE = re.compile(rf"{_DAY} {_TIME}|{_TIME} {_DAY}|\d{{4}}-\d\d-\d\d(T\S+)?|\d\d?[./-]\d\d?[./-]\d{{4}}")
-# An address or client identifier, even a mistyped one, but no word, count or sentence. It is one word with a digit,
-# begins with four evenly separated pairs, or consists of hexadecimal bytes with a letter.
-_IDENTIFIER = re.compile(r"(?i)(?=.*\d)\S{6,}|\w\w(\W+)\w\w(\1\w\w){2}\b.*|(?=.*[a-f])([0-9a-f]{2}\W*){3,}\w?")
+# A MAC address, even a mistyped one, begins with four evenly separated pairs, or is hexadecimal bytes with a letter.
+_LIKE_A_MAC = re.compile(r"\w\w(\W+)\w\w(\1\w\w){2}\b.*|(?=.*[a-f])([0-9a-f]{2}\W*){3,}\w?", re.IGNORECASE)
+# Any other address or client identifier is one word with a digit, unlike a count or a sentence.
+_IDENTIFIER = re.compile(rf"(?=.*\d)\S{{6,}}|{_LIKE_A_MAC.pattern}", re.IGNORECASE)
+# What tells a MAC address from a time or serial number of twelve digits: a letter, or groups of the usual sizes.
+_MAC_SPELLING = re.compile(r".*[a-f].*|\d\d?(\W\d\d?){5}|\d{4}(\W\d{4}){2}|\d{6}\W\d{6}", re.IGNORECASE)
 _JOINERS = "\u200c\u200d"  # invisible, but part of Persian words and of emoji
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
 # Where a formula may begin: at the start of a cell, and after any delimiter, since a program that splits at another
@@ -278,7 +282,7 @@ def _rows(text: str, delimiter: str, source: str) -> Iterator[Row]:
 def _find_table(text: str, source: str) -> tuple[_Layout, list[Row], list[int]]:
     """Detect the CSV delimiter and the columns from the first rows.
 
-    Return the layout, the data rows, and the numbers of the titles and comments that mention a MAC address.
+    Return the layout, the data rows, and the numbers of the titles and comments that may stand for a device.
     """
     layouts = {each: _layout(list(islice(_rows(text, each, source), _MAX_TITLE_ROWS))) for each in _DELIMITERS}
     delimiter = max(layouts, key=lambda each: len(layouts[each].columns))  # the right delimiter reveals most columns
@@ -293,7 +297,9 @@ def _find_table(text: str, source: str) -> tuple[_Layout, list[Row], list[int]]:
         if any(map(_has_swallowed_rows, cells)):
             raise CtlError(f"{source}: row {number}: a cell contains further rows; is a quote missing?")
     outside = (row for row in _rows(text, delimiter, source) if not _is_data(row, layout))
-    return layout, rows, [number for number, cells in outside if _has_mac(cells)]
+    if layout.headings:
+        return layout, rows, [number for number, cells in outside if _has_mac(cells)]
+    return layout, rows, [number for number, cells in outside if _may_be_device(layout, cells)]
 
 
 def _has_swallowed_rows(cell: str) -> bool:
@@ -322,7 +328,9 @@ def _layout(rows: list[Row]) -> _Layout:
     if not layout.columns:  # there are no headings
         further = [each for _, each in rows[len(above) + 1 :] if _has_mac(each) and not _is_comment(each)]
         columns = _columns_by_content(cells, *further)
-        return _Layout(columns, headings=[], first_row=_first_row_with_address(above, columns.get("address")) or number)
+        return _Layout(
+            columns, headings=[], first_row=next((at for at, each in above if _is_bad_device(each, columns)), number)
+        )
     address_column = _columns_by_content(cells).get("address")
     if address_column is not None and address_column not in layout.columns.values():
         layout.columns.setdefault("address", address_column)  # its heading was not recognised
@@ -338,11 +346,14 @@ def _layout_by_headings(rows: list[Row]) -> _Layout:
     return _Layout(columns={}, headings=[], first_row=0)
 
 
-def _first_row_with_address(rows: list[Row], column: int | None) -> int | None:
-    """Return the number of the first row with an IP address in ``column``: a data row whose MAC address is bad."""
-    if column is None:
-        return None
-    return next((number for number, cells in rows if _columns_by_content(cells).get("address") == column), None)
+def _is_bad_device(cells: list[str], columns: Mapping[str, int]) -> bool:
+    """Return whether a row above the first MAC address is a device. A word with a digit may be a title, as "VLAN10"."""
+    if "address" in columns and _columns_by_content(cells).get("address") == columns["address"]:
+        return True
+    text = _cell(cells, columns["mac"])
+    if len(text) < _MIN_GARBLED_MAC or _DATE.fullmatch(text) or _is_address(text.partition("/")[0]):
+        return False
+    return bool(_LIKE_A_MAC.fullmatch(text))
 
 
 def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
@@ -362,14 +373,19 @@ def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
 def _columns_by_content(*rows: Sequence[str]) -> dict[str, int]:
     """Return the columns of the rows' first MAC address and IP address, and of their names. No column serves twice."""
     found = [(_field_of(cell), column) for cells in rows for column, cell in enumerate(cells)]
-    columns: dict[str, int] = {}
-    for wanted in ("mac", "address"):
-        for field, column in found:
-            if field == wanted and column not in columns.values():
-                columns.setdefault(field, column)
+    macs = [column for field, column in found if field == "mac"]
+    spelt = {column for column in set(macs) if any(_is_spelt_as_mac(_cell(cells, column)) for cells in rows)}
+    columns = {"mac": min(macs, key=lambda column: column not in spelt)} if macs else {}
+    for field, column in found:
+        if field == "address" and column not in columns.values():
+            columns.setdefault(field, column)
     if candidates := {column for field, column in found if field == "name"} - set(columns.values()):
         columns["name"] = min(candidates, key=lambda column: (_has_few_names(rows, column), column))
     return columns
+
+
+def _is_spelt_as_mac(cell: str) -> bool:
+    return bool(_MAC_SPELLING.fullmatch(cell) and _mac(cell))
 
 
 def _has_few_names(rows: Sequence[Sequence[str]], column: int) -> bool:
