@@ -205,10 +205,12 @@ def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup
     if address and (not client.reservations or address in _held_back(daemon)):
         held = _ask(daemon, options, commands.UNRESERVE, address=address)
         return _say(options, held, f"{address} may be leased again")
-    if key := _entry_without_device(daemon, client):
-        reply = _ask(daemon, options, commands.SET_ENTRY, form="reservation", key=key, remove=True)
-        return _report(options, reply, f"Removed the reservation of {options.subject}.")
+    if entry := _entry_without_device(daemon, client):
+        reply = _ask(daemon, options, commands.SET_ENTRY, form="reservation", key=entry["key"], remove=True)
+        notes = _lost_label_lines([entry["values"].get("name")])
+        return _report(options, reply, f"Removed the reservation of {options.subject}.", *notes)
     device = client.require_device(prefer_reservation=True)[0]
+    labels = _labels_without_mac(daemon, device)
     reply = _ask(
         daemon,
         options,
@@ -219,7 +221,18 @@ def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup
         affected=True,
         limit=_reply_limit(options),
     )
-    return _report(options, reply, f"Removed the reservation of {client.address6 or device}.")
+    notes = _lost_label_lines(labels - _labels_without_mac(daemon, device))
+    return _report(options, reply, f"Removed the reservation of {client.address6 or device}.", *notes)
+
+
+def _labels_without_mac(daemon: Daemon, device: str) -> set[str | None]:
+    """Return the labels that cannot outlast a device's reservations, for want of a MAC address to keep them under."""
+    hosts = daemon.reservations(device)["hosts"] if read_identifier(device) else []
+    return {host.get("label") for host in hosts if not host["macs"]}
+
+
+def _lost_label_lines(labels: Iterable[str | None]) -> list[str]:
+    return [f'Its label "{text}" is removed too; `ddhcpctl label` gives it again.' for text in labels if text]
 
 
 def _held_back(daemon: Daemon) -> list[str]:
@@ -227,8 +240,8 @@ def _held_back(daemon: Daemon) -> list[str]:
     return [*reply["held"], *reply.get("held6", ())]
 
 
-def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
-    """Return the key of the client's shared reservation, if that matches by host name or switch port."""
+def _entry_without_device(daemon: Daemon, client: ClientLookup) -> Mapping[str, Any] | None:
+    """Return the entry of the client's shared reservation, if that matches by host name or switch port."""
     # Such a reservation names no device, so it may only be found through the address that the client has leased.
     hosts = client.reservations or [
         host
@@ -240,7 +253,7 @@ def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
         return None
     about = hosts[0]["address"] or hosts[0]["name"]
     entries = daemon.ask(commands.CONFIG_ENTRIES, form="reservation", about=about)["entries"]
-    return entries[0]["key"] if len(entries) == 1 else None
+    return entries[0] if len(entries) == 1 else None
 
 
 def _list(daemon: Daemon, options: argparse.Namespace) -> Printed:

@@ -205,6 +205,18 @@ def test_the_operators_own_label_stays(lan, is_reserved):
     assert call(server, "") == (None if is_reserved else "no entry", "Room 214")
 
 
+@pytest.mark.parametrize(
+    ("field", "value", "is_lost"),
+    [("client-id", "text:box", True), ("called", "box", True), ("mac", DEVICE, False)],
+)
+def test_a_label_that_goes_with_its_reservation_is_named(lan, field, value, is_lost):
+    server = lan.servers[0]
+    server.ask("set-entry", form="reservation", values={field: value, "hostname": "five", "name": "Five box"})
+    printed = server.ctl("reserve", "--remove", "five")
+    assert "Removed the reservation" in printed
+    assert ('label "Five box" is removed' in printed) == is_lost
+
+
 def test_a_name_becomes_no_label_while_a_server_may_lack_the_key(lan):
     assert lan.boot(1)
     config = lan.nodes[0].config
