@@ -13,7 +13,7 @@ _AGO = re.compile(r"(\d{1,9}) ?([a-z]+) ago", re.ASCII)
 
 
 def parse_span(text: str, now: datetime | None = None) -> tuple[int, int]:
-    """Return the first and last Unix second of a day, or one instant twice. ``now`` is in naive local time.
+    """Return the first and last Unix second of a day or minute, or one instant twice. ``now`` is naive local time.
 
     A time of day or a weekday means its most recent occurrence.
     """
@@ -42,7 +42,8 @@ def _span(text: str, now: datetime) -> tuple[datetime, datetime]:
         return datetime.combine(day, time.min), datetime.combine(day, time(23, 59, 59))
     else:
         at = datetime.fromisoformat(text.upper())
-    return at, at
+    is_whole_minute = re.search(r"(^|[ ,t])\d\d?:\d\d(?![:\d])", text)
+    return at, at.replace(second=59) if is_whole_minute else at
 
 
 def _unit_s(unit: str) -> int:
