@@ -126,7 +126,7 @@ def test_a_start_keeps_the_leases_and_says_what_is_lost(path, kind):
     if kind == "free":
         assert loss is None
         return
-    assert loss.startswith(f"{lost:,} entr")
+    assert loss.startswith(f"{lost:,} entr" if lost else "no entries")
     assert [each.read_bytes() for each in path.parent.glob("*.corrupt-*")] == [damaged]
     assert path.stat().st_mode & 0o777 == 0o600
 
@@ -215,7 +215,7 @@ def test_a_row_with_an_invalid_text_does_not_count_as_lost(path):
     with closing(sqlite3.connect(path)) as db, db:
         db.execute("update past set hostname = cast(x'ff' as text)")
     damage(path, pages_by_kind(path)["index leaf"][0])
-    assert assert_survives(path, "index leaf") == ("0 entries", 0)
+    assert assert_survives(path, "index leaf") == ("no entries", 0)
 
 
 def test_the_file_is_not_replaced_while_a_reader_keeps_commits_in_its_log(path):

@@ -98,8 +98,10 @@ def _copy_history(old: sqlite3.Connection, new: sqlite3.Connection) -> str:
         times.pop(rowid, None)
     if not is_complete:
         return "an unknown number of entries"
+    if not times:
+        return "no entries"
     lost = counted(len(times), "entry", "entries")
-    with suppress(ValueError, TypeError, OverflowError, OSError):  # none is lost, or the times are damaged too
+    with suppress(ValueError, TypeError, OverflowError, OSError):  # the times may be damaged too
         span = [time.strftime("%Y-%m-%d %H:%M", time.localtime(pick(times.values()))) for pick in (min, max)]
         return f"{lost} from between {' and '.join(span)}"
     return lost
