@@ -328,7 +328,9 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
     if edit := _edit_called(daemon, options, hosts, {"deny": "" if options.remove else "true"}):
         return _report(options, edit, f"{options.subject} {outcome}, whichever MAC address it has.")
     names = client.require_device_preferring_mac()  # the deny list has only MAC addresses
-    if options.remove and not client.called_reservations:
+    if options.remove and client.called_reservations:  # of its MAC addresses, only some may be denied
+        names = tuple(row["mac"] for row in daemon.reservations()["denied"] if row["mac"] in names) or names
+    elif options.remove:
         # A device that shared its MAC address with others was denied by its identifier, and must be allowed by it too.
         exact_name = client.require_device()[0]
         if read_identifier(exact_name) and any(host["deny"] for host in daemon.reservations(exact_name)["hosts"]):

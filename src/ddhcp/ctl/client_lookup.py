@@ -102,7 +102,9 @@ class ClientLookup:
     def present_macs(self) -> DeviceNames:
         """Return the MAC addresses of the running leases of :attr:`called_reservations`, or else of the last one."""
         hosts = self.called_reservations
-        leases = self._leases(self._subject if self.is_name else hosts[0]["called"][0]) if hosts else []
+        names = [host["called"][0] for host in hosts]
+        # A namesake with a reservation of its own sends the name too, but its lease is not marked with it.
+        leases = [lease for name in names for lease in self._leases(name) if lease.get("called") == name]
         latest = running(leases) or latest_first(leases)[:1]
         return tuple(dict.fromkeys(lease["mac"] for lease in latest))
 

@@ -208,6 +208,19 @@ def test_a_namesake_with_a_reservation_of_its_own_is_another_device(lan):
     lan.residents.renew([other])
 
 
+@pytest.mark.parametrize("subject", [LABEL, NAME, FIXED])
+@pytest.mark.parametrize("kind", ["mac-and-address", "mac-and-options"])
+def test_allowing_the_phone_lifts_its_own_denial_and_not_that_of_a_namesake(lan, kind, subject):
+    address = change_mac_twice(lan, KINDS[kind])
+    server, other = lan.servers[0], Device(NAME, 950)
+    server.ctl("reserve", other.mac.hex(":"), f"{HOME}31")
+    lan.residents.boot(other)
+    for mac in (other.mac.hex(":"), MACS[-1]):
+        server.ctl("deny", mac)
+    server.ctl("deny", "--remove", address if subject == FIXED else subject)
+    assert [row["mac"] for row in server.json("deny")["denied"]] == [other.mac.hex(":").upper()]
+
+
 def test_a_device_that_sends_the_phones_reserved_name_does_not_get_its_label(lan):
     lan.servers[0].ask("config-merge", toml=KINDS["name-and-address"])
     lan.residents.boot(Device("kid", 950))
