@@ -10,7 +10,7 @@ from pathlib import Path
 
 from bench import kea, postgres
 from bench.network import GIADDR, LONG_LINE, PREFIX6, RELAYED, server_address
-from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, KEA_SYNCED, PURE, UNPROBED, Scenario
+from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, KEA_SYNCED, PURE, UNPROBED, WITH_HISTORY, Scenario
 from bench.servers import ADDRESS, INTERFACE, LEASE_TIME_S, compiled_environment, daemon_command, program
 
 DOMAIN = "bench.example"
@@ -86,6 +86,10 @@ def _ddhcp(place: Place) -> Start:
     return Start(start.command, start.environment | compiled_environment())
 
 
+def _with_history(place: Place) -> Start:
+    return _ddhcp(replace(place, more_settings='store.history = "30d"'))
+
+
 def _unprobed(place: Place) -> Start:
     return _ddhcp(replace(place, more_settings='conflicts.probe = "never"'))
 
@@ -159,5 +163,5 @@ def _echo(place: Place) -> Start:
 
 STARTS: dict[str, Callable[[Place], Start]] = {
     DDHCP: _ddhcp, PURE: _pure, KEA: _kea, ISC: _isc, DNSMASQ: _dnsmasq, CEILING: _echo,
-    UNPROBED: _unprobed, KEA_SYNCED: _kea_synced,
+    UNPROBED: _unprobed, WITH_HISTORY: _with_history, KEA_SYNCED: _kea_synced,
 }  # fmt: skip

@@ -24,6 +24,7 @@ from bench.scenarios import (
     RELAYED,
     SCENARIOS,
     SINGLE,
+    WITH_HISTORY,
     Scenario,
 )
 from bench.sections import FURTHER_RESULTS, MARK, paragraph, replace_section, table
@@ -96,11 +97,7 @@ def verdict(found: Spread | None) -> str:
     if found is None:
         return NOT_MEASURED
     word = "faster" if found.median > 1 else "slower"
-    return word + _doubt(found)
-
-
-def _doubt(found: Spread) -> str:
-    return f"; {UNDECIDED}" if found.low <= 1 <= found.high else ""
+    return f"{word}; {UNDECIDED}" if found.low <= 1 <= found.high else word
 
 
 def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
@@ -308,14 +305,15 @@ def _headlines(results: Results) -> str:
     machine = results["machine"]
     method = paragraph(
         f"The [benchmark](docs/explanation/performance.md) compares {build_name(machine)} and Kea {machine['kea']}. "
-        "Only ddhcp probes addresses and syncs each lease."
+        "Only ddhcp probes addresses and syncs each lease. Its lease history, which `ddhcp init` turns on for a LAN, "
+        "is off unless stated."
     )
     rows = []
     for title, scenario in (("one server", SINGLE), ("a pair", PAIR), ("one DHCPv6 server", IPV6)):
-        ratio = _ratio(results, scenario, "acquire")
-        rates = [_rough_rate(results, scenario, program) for program in (DDHCP, PURE, scenario.rival)]
-        rows.append([title + (_doubt(ratio) if ratio else ""), *rates])
-    return "\n\n".join([method, table(["new clients a second", "compiled", "pure Python", "Kea"], rows)])
+        programs = (DDHCP, WITH_HISTORY, PURE, scenario.rival)
+        rows.append([title, *(_rough_rate(results, scenario, program) for program in programs)])
+    heads = ["new clients a second", "compiled", "compiled, with the history", "pure Python", "Kea"]
+    return "\n\n".join([method, table(heads, rows)])
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from bench.document import PAGES, SECTIONS, fill, main, report
 from bench.rounds import rows
-from bench.scenarios import PURE
+from bench.scenarios import PURE, WITH_HISTORY
 from bench.sections import END, MARK
 
 README = PAGES[-1].read_text()
@@ -89,11 +89,13 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
         run["acquire"] = {"per_s": 500}
     for run in found["runs"][f"single {PURE}"]:
         run["acquire"] = {"per_s": 308}
+    for run in found["runs"][f"single {WITH_HISTORY}"]:
+        run["acquire"] = {"per_s": 1700}
     status, page = write(found)
     assert status == 0
     assert "compiled build of ddhcp 0.5.0 and Kea 3.0.4." in page
-    assert "| one server | 2,000 | 310 | 1,000 |" in page
-    assert "| one DHCPv6 server | 500 | not measured | 1,000 |" in page
+    assert "| one server | 2,000 | 1,700 | 310 | 1,000 |" in page
+    assert "| one DHCPv6 server | 500 | not measured | not measured | 1,000 |" in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
 
@@ -133,18 +135,18 @@ def test_a_row_without_results_is_marked_not_measured() -> None:
     assert "| a pair | not measured | not measured | not measured | not measured |" in report(results(1000))
 
 
-def test_the_headlines_claim_no_lead_if_rounds_disagree(write) -> None:
+def test_only_the_benchmarks_page_says_that_rounds_disagree(write) -> None:
     found = complete()
     found["runs"]["single ddhcp"][0]["acquire"] = {"per_s": 900}
     assert "| faster; rounds disagree |" in SECTIONS["new clients"](found)
-    assert "| one server; rounds disagree | 2,000 |" in write(found)[1]
+    assert "| one server | 2,000 |" in write(found)[1]
 
 
 def test_the_headlines_admit_a_lower_median_although_rounds_disagree(write) -> None:
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "| a pair; rounds disagree | 900 |" in write(found)[1]
+    assert "| a pair | 900 |" in write(found)[1]
 
 
 def test_written_and_unwritten_renewals_stand_apart() -> None:
