@@ -22,10 +22,9 @@ def test_join_ends_at_once_with_the_refusal_and_can_be_repeated(tmp_path):
 
 
 @pytest.mark.parametrize("is_heard", [False, True])
-def test_a_join_with_another_block_size_names_the_cause_and_the_file(tmp_path, is_heard):
+def test_a_join_with_another_block_size_names_the_cause_and_the_cure(tmp_path, is_heard):
     problems = [finding("policy-missing", "No subnet."), *[finding("other-swarm", "Blocks of 4.")] * is_heard]
     state = Mock()
-    state.instance.config = tmp_path / "lan.toml"
     state.instance.unfinished = tmp_path / "unfinished"
     state.instance.unfinished.touch()
     state.instance.wait.return_value = {"problems": [each.as_json() for each in problems]}
@@ -33,4 +32,4 @@ def test_a_join_with_another_block_size_names_the_cause_and_the_file(tmp_path, i
     Completion(state).start()
     (warning,) = state.dialogue.warn.call_args.args
     assert ("firewalls" in warning) != is_heard
-    assert warning.startswith(f"Blocks of 4. Set block-bits in {state.instance.config}") == is_heard
+    assert warning.startswith("Blocks of 4. Run this command again with their -b") == is_heard

@@ -63,7 +63,7 @@ class Completion:
                 if refusal := summary.refusal(status):
                     raise StartError(f"{refusal} This server keeps asking; run this command again afterwards.")
                 if not self._has_policy(status):
-                    self._dialogue.warn(f"{self._why_unanswered(status)} Once it is connected, run this command again.")
+                    self._dialogue.warn(_why_unanswered(status))
                     return status
                 if not expects_mesh(load(instance.config)):  # each node of a mesh routes for its own clients
                     self._state.partners.follow_gateways()
@@ -86,15 +86,6 @@ class Completion:
         settings = load(self._instance.config)
         interface = get_interface(settings[schema.SERVER_INTERFACE])
         return settings[schema.BLOCK_TIMEOUT] if interface is not None and is_on_batman(interface.index) else 0
-
-    def _why_unanswered(self, status: replies.Status) -> str:
-        if mismatch := summary.other_swarm(status):
-            return f"{mismatch} Set {schema.BLOCK_BITS.key} in {self._state.instance.config}, and restart this server."
-        return (
-            "no server has answered. Check that the first one runs, that the token and any -b are its own, and that "
-            "both firewalls let UDP ports 1234 to 1236 pass. If the servers have a direct cable, name its interface "
-            "with -i. This server keeps trying."
-        )
 
     def _is_answered(self, status: replies.Status) -> bool:
         return bool(summary.refusal(status)) or self._has_policy(status)
@@ -161,3 +152,13 @@ class Completion:
         unserved = [IPv4Network(subnet["network"]) for subnet in subnets if not subnet["interfaces"]]
         serves_all = not any(address in network for network in unserved for address in addresses)
         return serves_all or bool(summary.held_back(status))
+
+
+def _why_unanswered(status: replies.Status) -> str:
+    if mismatch := summary.other_swarm(status):
+        return f"{mismatch} Run this command again with their -b, which is 2 for blocks of 4, 3 for 8, and so on."
+    return (
+        "no server has answered. Check that the first one runs, that the token and any -b are its own, and that both "
+        "firewalls let UDP ports 1234 to 1236 pass. If the servers have a direct cable, name its interface with -i. "
+        "This server keeps trying. Once it is connected, run this command again."
+    )
