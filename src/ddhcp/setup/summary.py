@@ -52,12 +52,12 @@ def lacks_subnet(status: replies.Status, link: Link) -> bool:
 
 def refusal(status: replies.Status) -> str:
     """Return what a daemon's status says if the other servers have no room for it, or ""."""
-    return next((finding["text"] for finding in status["problems"] if finding["name"] == "too-many-routed"), "")
+    return next(iter(_texts(status, "too-many-routed")), "")
 
 
 def other_swarm(status: replies.Status) -> str:
     """Return what a daemon's status says if all other servers have another block size or network, or ""."""
-    return next((finding["text"] for finding in status["problems"] if finding["name"] == "other-swarm"), "")
+    return next(iter(_texts(status, "other-swarm")), "")
 
 
 def is_rotating(status: replies.Status) -> bool:
@@ -67,7 +67,11 @@ def is_rotating(status: replies.Status) -> bool:
 
 def held_back(status: replies.Status) -> list[str]:
     """Return what a daemon's status says about the interfaces on which a foreign DHCP server answers."""
-    return [finding["text"] for finding in status["problems"] if finding["name"] == "interface-held-back"]
+    return _texts(status, "interface-held-back")
+
+
+def _texts(status: replies.Status, name: str) -> list[str]:
+    return [finding["text"] for finding in status["problems"] if finding["name"] == name]
 
 
 def collect(instance: Instance, settings: Settings, link: Link, status: replies.Status, *, has_unit: bool) -> Object:

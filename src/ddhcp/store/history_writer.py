@@ -24,12 +24,11 @@ from ..system.clock import boot_time
 from . import disk_space
 from .contents import shifted
 from .history import COLUMNS, IS_VALID, LATEST
-from .periods import HistoryRow, combined, end_mark
+from .periods import SAME_EVENT_S, HistoryRow, combined, end_mark
 
 # Of uptime; a power cut may take the time server away too. A later step rather follows a pause of a virtual machine.
 CORRECTED_WITHIN_S: Final = 86400.0
 MAX_JOURNAL: Final = 10_000  # rows; settling them delays one commit
-_SAME_EVENT_S: Final = 3  # two nodes date one event up to this far apart
 _YEAR_S: Final = 365 * 86400
 
 _values: Final = attrgetter(*COLUMNS.split(", "))
@@ -43,7 +42,7 @@ update past set heard_at = ?, ended_at = ?, hostname = ?, circuit_id = ?, remote
 _JOURNAL: Final = f"select {COLUMNS} from past where rowid < 0 and {IS_VALID} order by rowid desc"
 _PERIODS: Final = f"select rowid, {COLUMNS} from past where address = ? and +rowid > 0 and {IS_VALID}"
 _PERIODS_SINCE: Final = f"{_PERIODS} and (ended_at is null or ended_at >= ?)"
-_SAME_PERIOD: Final = f"{_PERIODS} and began_at between ?2 - {_SAME_EVENT_S} and ?2 + {_SAME_EVENT_S}"
+_SAME_PERIOD: Final = f"{_PERIODS} and began_at between ?2 - {SAME_EVENT_S} and ?2 + {SAME_EVENT_S}"
 _MAY_RUN: Final = """
 select 1 from past where address = ?1 and +mac = ?2 and (ended_at is null or ended_at > max(heard_at, ?3))
 """
@@ -52,8 +51,8 @@ delete from past where address = ? and +rowid < 0 and +mac = ? and began_at >= ?
 """
 _EXISTS: Final = f"select 1 from past indexed by past_of_address where ({COLUMNS}) = (?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _IS_IN_JOURNAL: Final = f"""
-select 1 from past where address = ? and +rowid < 0 and +mac = ? and abs(began_at - ?) < {_SAME_EVENT_S}
-    and abs(heard_at - ?) < {_SAME_EVENT_S} and abs(ended_at - ?) < {_SAME_EVENT_S} and (ended_at = heard_at) = ?
+select 1 from past where address = ? and +rowid < 0 and +mac = ? and abs(began_at - ?) < {SAME_EVENT_S}
+    and abs(heard_at - ?) < {SAME_EVENT_S} and abs(ended_at - ?) < {SAME_EVENT_S} and (ended_at = heard_at) = ?
 """
 _SHIFT: Final = "update past set began_at = began_at + ?1, heard_at = heard_at + ?1, ended_at = ended_at + ?1"
 # A row's lease: for DHCPv6, the slot alone has to do.

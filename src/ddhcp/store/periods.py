@@ -25,7 +25,8 @@ from typing import Final
 
 from ..primitives.identifiers import Address
 
-BREAK_S: Final = 3  # two nodes date one event up to this far apart
+SAME_EVENT_S: Final = 3  # two nodes date one event up to this far apart
+BREAK_S: Final = SAME_EVENT_S
 UNKNOWN_NODE: Final = b"?"
 
 

@@ -152,13 +152,19 @@ def test_a_server_that_was_cut_off_copies_what_it_has_missed(site):
     assert lan.periods(lan.alone(1), 1) == about(came_at, came_at + lan.granted[1])
 
 
-def test_a_lease_that_was_released_while_a_server_was_down_is_not_joined_with_the_next(site):
-    lan = site(2, lease_s=DAY_S)
+def release_while_one_is_down(lan):
+    """Let a device come, and leave once server 1 has stopped. Returns both times."""
     came_at = lan.lease(1, at=0)
     lan.run_for(30)
     lan.stop(1)
     left_at = lan.time()
     lan.give_back(1, at=0)
+    return came_at, left_at
+
+
+def test_a_lease_that_was_released_while_a_server_was_down_is_not_joined_with_the_next(site):
+    lan = site(2, lease_s=DAY_S)
+    came_at, left_at = release_while_one_is_down(lan)
     lan.run_for(2 * HOUR_S)
     back_at = lan.lease(1, at=0)
     lan.start(1)
@@ -169,11 +175,7 @@ def test_a_lease_that_was_released_while_a_server_was_down_is_not_joined_with_th
 @pytest.mark.parametrize("is_rebooted", [False, True])
 def test_a_server_that_has_missed_a_release_and_returns_alone_does_not_hide_it(site, is_rebooted):
     lan = site(2, lease_s=DAY_S)
-    came_at = lan.lease(1, at=0)
-    lan.run_for(30)
-    lan.stop(1)
-    left_at = lan.time()
-    lan.give_back(1, at=0)
+    came_at, left_at = release_while_one_is_down(lan)
     lan.run_for(HOUR_S)
     lan.stop(0)
     lan.start(1)
