@@ -9,7 +9,8 @@ from dataclasses import FrozenInstanceError
 import pytest
 
 from ddhcp.core import NodeConfig, Pool
-from ddhcp.core.effects import ForgetLease
+from ddhcp.core.effects import ForgetLease, SavePast
+from ddhcp.core.records import StoredPast
 
 
 def test_a_pool_cannot_be_modified() -> None:
@@ -21,7 +22,7 @@ def test_unfrozen_values_hash_by_their_fields() -> None:
     assert len({ForgetLease(1), ForgetLease(1), ForgetLease(2)}) == 2
 
 
-def test_frozen_values_can_be_copied_and_pickled() -> None:
+@pytest.mark.parametrize("value", [NodeConfig(Pool(0x0A000000, 24, 32)), SavePast(StoredPast(1, b"a", 2.0, 3.0), 0.0)])
+def test_hashable_values_can_be_copied_and_pickled(value) -> None:
     """The compiled build needs ``ddhcp.primitives.pickling`` for this."""
-    config = NodeConfig(pool=Pool(0x0A000000, 24, 32))
-    assert copy.deepcopy(config) == pickle.loads(pickle.dumps(config)) == config
+    assert copy.deepcopy(value) == pickle.loads(pickle.dumps(value)) == value

@@ -232,12 +232,16 @@ class ForgetHost:
     mac: bytes
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
 class SavePast:
     """Append ``past`` to the lease history; if it is None, prune the entries that ended before ``kept_since``."""
 
     past: StoredPast | None
     kept_since: float
+
+    def __init__(self, past: StoredPast | None, kept_since: float) -> None:
+        self.past = past
+        self.kept_since = kept_since
 
 
 @dataclass(slots=True, init=False)
@@ -354,5 +358,5 @@ def key_of(effect: StoreEffect) -> Key:
     if isinstance(effect, ForgetHost):
         return "host", effect.mac
     if isinstance(effect, SavePast):  # history entries never supersede each other
-        return "past", repr(effect.past).encode()
+        return "past", id(effect)
     return "claim" if isinstance(effect, ForgetClaim) else "block", effect.index

@@ -247,7 +247,7 @@ class StoredHost:
     is_removed: bool = False
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
 class StoredPast:
     """A lease history entry: ``address`` was acknowledged to ``mac`` at wall-clock time ``at``.
 
@@ -267,3 +267,19 @@ class StoredPast:
     node: bytes = b""
     began_at: float | None = None
     is_since_boot: bool = False
+
+    def __init__(
+        self, address: Address, mac: bytes, at: float, until: float | None, hostname: bytes = b"",
+        circuit_id: bytes = b"", remote_id: bytes = b"", node: bytes = b"", began_at: float | None = None,
+        is_since_boot: bool = False,
+    ) -> None:  # fmt: skip
+        self.address = address
+        self.mac = mac
+        self.at = at
+        self.until = until
+        self.hostname = hostname
+        self.circuit_id = circuit_id
+        self.remote_id = remote_id
+        self.node = node
+        self.began_at = began_at
+        self.is_since_boot = is_since_boot

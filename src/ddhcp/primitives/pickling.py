@@ -1,6 +1,7 @@
-"""Keep frozen dataclasses copyable and picklable in the compiled build.
+"""Keep hashable dataclasses copyable and picklable in the compiled build.
 
-mypyc restores an instance by assigning its attributes, which a frozen dataclass rejects.
+mypyc restores an instance by assigning its attributes, which a frozen dataclass rejects. The hashable ones that are
+not frozen, for speed, fail too: it calls their own ``__init__`` without arguments.
 """
 
 import copyreg
@@ -9,11 +10,11 @@ from typing import Any
 
 
 def register_frozen(*namespaces: dict[str, Any]) -> None:
-    """Make ``copy`` and ``pickle`` rebuild the frozen dataclasses in ``namespaces`` through their constructors."""
+    """Make ``copy`` and ``pickle`` rebuild the hashable dataclasses in ``namespaces`` by their constructors."""
     for namespace in namespaces:
         for cls in namespace.values():
             parameters = getattr(cls, "__dataclass_params__", None)
-            if isinstance(cls, type) and parameters is not None and parameters.frozen:
+            if isinstance(cls, type) and parameters is not None and (parameters.frozen or parameters.unsafe_hash):
                 copyreg.pickle(cls, _reduce)
 
 
