@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import sqlite3
 from contextlib import closing
+from itertools import permutations
 from types import SimpleNamespace
 
 import pytest
@@ -14,7 +15,7 @@ from ddhcp.core.records import StoredPast
 from ddhcp.store import disk_space
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import PRESENT, HistoryQuery, read_periods
-from ddhcp.store.history_writer import HistoryWriter
+from ddhcp.store.history_writer import SETTLED_PER_COMMIT
 from ddhcp.store.periods import HistoryRow, combined, end_mark
 from support.history_lan import DAY_S, replace_clocks
 from support.stores import committed, load_store
@@ -41,6 +42,17 @@ def test_rows_in_whole_seconds_join_those_with_fractions(rows, expected):
     assert times(combined(HistoryRow(1, PHONE, *each) for each in rows)) == expected
 
 
+def test_of_two_devices_in_one_second_the_later_keeps_its_period():
+    own = [HistoryRow(1, PHONE, 9.2, 9.2, 9.7), HistoryRow(1, LAPTOP, 9.7, 9.7, 99)]
+    peers = [HistoryRow(1, PHONE, 10, 10, 10), HistoryRow(1, LAPTOP, 10, 10, 99)]
+    for rows in permutations(own + peers):
+        assert [row.mac for row in combined(rows, bridges=True) if row.until > 10] == [LAPTOP]
+
+
+def test_a_release_in_the_instant_of_its_ack_ends_the_period():
+    assert times(combined([end_mark(1, PHONE, 5, is_exact=True), HistoryRow(1, PHONE, 5, 5, 99)])) == [(5, 5)]
+
+
 def test_an_end_mark_leaves_another_devices_period_alone():
     assert times(combined([HistoryRow(1, PHONE, 0, 0, 99), end_mark(1, LAPTOP, 50, is_exact=True)])) == [(0, 99)]
 
@@ -58,8 +70,8 @@ def store(tmp_path, clock):
         yield made
 
 
-def entry(at, until, mac=PHONE, began_at=None):
-    return SavePast(StoredPast(1, mac, at, until, began_at=began_at, is_since_boot=True), 0.0)
+def entry(at, until, mac=PHONE, began_at=None, address=1):
+    return SavePast(StoredPast(address, mac, at, until, began_at=began_at, is_since_boot=True), 0.0)
 
 
 def copy(began_at, heard_at, ended_at):
@@ -78,6 +90,11 @@ def journal_length(store):
 def test_the_journal_takes_neither_a_second_copy_nor_the_end_of_nothing(store):
     store.commit([entry(10, 99), entry(10, 99), entry(11, 100, began_at=11), entry(50, -math.inf, LAPTOP)])
     assert journal_length(store) == 1
+
+
+def test_a_device_that_gets_its_address_back_within_seconds_is_copied_twice(store):
+    store.commit([entry(at, at + 90, mac, began_at=at) for at, mac in ((10, PHONE), (11, LAPTOP), (12, PHONE))])
+    assert periods(store, PHONE) == [(10, 11), (12, 102)]
 
 
 @pytest.mark.parametrize(("until", "ended_at"), [(-math.inf, 990), (50, 50)], ids=["guessed", "released"])
@@ -103,6 +120,12 @@ def test_a_peer_gets_the_periods_and_then_the_journal_in_the_order_of_time(store
     assert [row.began_at for row in rows] == [BOOTED_AT, *(PRESENT - 1000 * age_s for age_s in (900, 500, 400))]
 
 
+def test_a_peer_gets_a_prompt_release_after_its_ack(store):
+    store.commit([entry(10, 99), entry(10.1, 10.1)])
+    rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
+    assert [row.with_times(int).is_end_mark for row in rows] == [False, True]
+
+
 def test_a_short_retention_time_does_not_revive_a_released_lease(store):
     store.commit([entry(10, 9000), entry(100, 100)])
     store.commit([SavePast(None, BOOTED_AT + 200)])
@@ -119,15 +142,15 @@ def test_on_a_full_disk_the_journal_is_neither_moved_nor_settled(store, clock, m
     assert (periods(store), journal_length(store)) == ([(10, 99)], 1)
 
 
-def test_once_the_journal_is_settled_a_commit_does_not_settle_it_again(store, clock, monkeypatch):
-    store.commit([entry(10, 99)])
+def test_each_commit_settles_its_own_addresses_and_a_few_more(store, clock):
+    addresses = range(1, 2 * SETTLED_PER_COMMIT + 2)
+    store.commit([entry(at, until, address=each) for at, until in ((10, 9e5), (50, 50)) for each in addresses])
     clock.uptime_s = 2 * DAY_S
-    settled = []
-    settle = HistoryWriter.settle
-    monkeypatch.setattr(HistoryWriter, "settle", lambda *given: settled.append(settle(*given)))
-    for at in (DAY_S, DAY_S + 100):
-        store.commit([entry(at, at + 50)])
-    assert (len(settled), journal_length(store)) == (1, 0)
+    store.commit([entry(DAY_S, DAY_S + 50, address=addresses[-1])])
+    assert journal_length(store) == 2 * SETTLED_PER_COMMIT
+    store.commit([SavePast(None, 0)])
+    assert journal_length(store) == 0
+    assert [periods(store, each) for each in addresses[-2:]] == [[(10, 50)], [(10, 50), (DAY_S, DAY_S + 50)]]
 
 
 def test_an_entry_from_the_future_does_not_hide_when_the_node_stopped(tmp_path, clock):

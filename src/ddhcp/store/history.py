@@ -42,14 +42,17 @@ _SELECT_JOURNAL: Final = f"""
 select {{0}}, {COLUMNS} from past where rowid < 0 and +address in (select address from past where {{0}}) and {IS_VALID}
 order by rowid desc
 """
-_SELECT_SINCE: Final = f"select rowid as number, {COLUMNS} from past where +heard_at >= ?"
-# Oldest first, or a peer would join two periods before it learns of the end between them.
+# Oldest first, or a peer would join two periods before it learns of the end between them. Each page skips all the rows
+# before it, so those are neither read nor sorted.
 _SELECT_ALL: Final = f"""
-select * from (
-    select * from ({_SELECT_SINCE} and rowid > 0 order by rowid limit -1)
-    union all select * from ({_SELECT_SINCE} and rowid < 0 and (ended_at >= began_at or ?) order by +began_at limit -1)
+select number, {COLUMNS} from (
+    select * from (select rowid as number from past where +heard_at >= ? and rowid > 0 order by rowid limit -1)
+    union all select * from (
+        select rowid from past where heard_at >= ? and +rowid < 0 and (? or ended_at >= began_at)
+        order by heard_at limit -1
+    )
     limit ? offset ?
-) where {IS_VALID}
+) cross join past on past.rowid = number where {IS_VALID}
 """
 
 Subject = int | bytes | str | Prefix

@@ -4,7 +4,8 @@ An entry normally joins its period at once, and that cannot be undone. But a boa
 of its power cut, so that its new leases only seem to continue the old ones.
 
 So after a boot, entries are only appended to the *journal*: the rows of the table ``past`` with a negative rowid.
-A step of the clock moves those rows, and readers join them with the others. Finally the journal is *settled*.
+A step of the clock moves those rows, and readers join them with the others. Finally the journal is *settled*, a few
+addresses with each commit.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterable
 from itertools import zip_longest
-from operator import attrgetter
+from operator import itemgetter
 from pathlib import Path
 from typing import Final
 
@@ -28,10 +29,12 @@ from .periods import SAME_EVENT_S, HistoryRow, combined, end_mark
 
 # Of uptime; a power cut may take the time server away too. A later step rather follows a pause of a virtual machine.
 CORRECTED_WITHIN_S: Final = 86400.0
-MAX_JOURNAL: Final = 10_000  # rows; settling them delays one commit
+MAX_JOURNAL: Final = 10_000  # rows; settling them delays the first commit after another boot
+SETTLED_PER_COMMIT: Final = 8  # addresses, besides those that the commit changes, since ACKs wait for it
+_NO_LIMIT: Final = -1  # for SQLite
 _YEAR_S: Final = 365 * 86400
 
-_values: Final = attrgetter(*COLUMNS.split(", "))
+_values: Final = itemgetter(slice(len(COLUMNS.split(", "))))
 _PUT: Final = f"insert or replace into past (rowid, {COLUMNS}) values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _APPEND: Final = _PUT.replace("(?,", "((select min(0, coalesce(min(rowid), 0)) - 1 from past),")
 _INSERT: Final = _PUT.replace("(?,", "((select max(0, coalesce(max(rowid), 0)) + 1 from past),")
@@ -39,7 +42,9 @@ _INSERT: Final = _PUT.replace("(?,", "((select max(0, coalesce(max(rowid), 0)) +
 _UPDATE: Final = """
 update past set heard_at = ?, ended_at = ?, hostname = ?, circuit_id = ?, remote_id = ?, node = ? where rowid = ?
 """
-_JOURNAL: Final = f"select {COLUMNS} from past where rowid < 0 and {IS_VALID} order by rowid desc"
+_OLDEST: Final = "select address from past where rowid < 0 order by rowid desc limit ?"
+_JOURNAL_OF: Final = "from past where address is ? and +rowid < 0"
+_JOURNAL: Final = f"select {COLUMNS} {_JOURNAL_OF} and {IS_VALID} order by +rowid desc"
 _PERIODS: Final = f"select rowid, {COLUMNS} from past where address = ? and +rowid > 0 and {IS_VALID}"
 _PERIODS_SINCE: Final = f"{_PERIODS} and (ended_at is null or ended_at >= ?)"
 _SAME_PERIOD: Final = f"{_PERIODS} and began_at between ?2 - {SAME_EVENT_S} and ?2 + {SAME_EVENT_S}"
@@ -50,9 +55,11 @@ _DELETE_GUESSED_ENDS: Final = """
 delete from past where address = ? and +rowid < 0 and +mac = ? and began_at >= ? and ended_at < heard_at
 """
 _EXISTS: Final = f"select 1 from past indexed by past_of_address where ({COLUMNS}) = (?, ?, ?, ?, ?, ?, ?, ?, ?)"
+# A row stands for a copy only if no other lies between them, as when a device gets its address back within seconds.
 _IS_IN_JOURNAL: Final = f"""
-select 1 from past where address = ? and +rowid < 0 and +mac = ? and abs(began_at - ?) < {SAME_EVENT_S}
-    and abs(heard_at - ?) < {SAME_EVENT_S} and abs(ended_at - ?) < {SAME_EVENT_S} and (ended_at = heard_at) = ?
+select 1 from past as same where address = ?1 and +rowid < 0 and +mac = ?2 and abs(began_at - ?3) < {SAME_EVENT_S}
+    and abs(heard_at - ?4) < {SAME_EVENT_S} and abs(ended_at - ?5) < {SAME_EVENT_S} and (ended_at = heard_at) = ?6
+    and not exists (select 1 from past where address = ?1 and began_at > same.began_at and began_at <= ?3)
 """
 _SHIFT: Final = "update past set began_at = began_at + ?1, heard_at = heard_at + ?1, ended_at = ended_at + ?1"
 # A row's lease: for DHCPv6, the slot alone has to do.
@@ -88,10 +95,11 @@ class HistoryWriter:
         if length >= MAX_JOURNAL:
             self._journal_until = 0.0
         has_journal = boot_time() < self._journal_until
-        if length > 0 and not has_journal:
-            self.settle(db)
+        entries = [change.past for change in changes if change.past is not None]
         final = []
-        for past in filter(None, (change.past for change in changes)):
+        if length > 0 and not has_journal:
+            final = self._take(db, SETTLED_PER_COMMIT, [past.address for past in entries])
+        for past in entries:
             row = _row_of(past, to_wall if past.is_since_boot else 0.0)
             if not has_journal or not (past.is_since_boot or past.began_at):
                 final.append(row)
@@ -111,11 +119,18 @@ class HistoryWriter:
             db.execute(f"{_SHIFT} where rowid < 0", (step_s,))
 
     def settle(self, db: sqlite3.Connection) -> None:
-        """Join the journal with the periods. On a full disk, so large a change would make the leases' commit fail."""
-        if not disk_space.is_full(self._path):
-            rows = db.execute(_JOURNAL).fetchall()
-            db.execute("delete from past where rowid < 0")
-            _merge(db, (HistoryRow(*fields) for fields in rows))
+        """Join the whole journal with the periods."""
+        _merge(db, self._take(db, _NO_LIMIT, []))
+
+    def _take(self, db: sqlite3.Connection, oldest: int, addresses: list[Address]) -> list[HistoryRow]:
+        """Remove from the journal and return the rows of some addresses, and of those in its ``oldest`` rows."""
+        if disk_space.is_full(self._path):  # a large change would make the leases' commit fail
+            return []
+        rows = []
+        for address in dict.fromkeys(addresses + [address for (address,) in db.execute(_OLDEST, (oldest,))]):
+            rows += [HistoryRow(*fields) for fields in db.execute(_JOURNAL, (address,))]
+            db.execute(f"delete {_JOURNAL_OF}", (address,))
+        return rows
 
 
 def _row_of(past: StoredPast, to_wall: float) -> HistoryRow:

@@ -19,19 +19,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from ..primitives.identifiers import Address
 
 SAME_EVENT_S: Final = 3  # two nodes date one event up to this far apart
-BREAK_S: Final = SAME_EVENT_S
+BREAK_S: Final = 2  # more than two set clocks differ; an answer can be wrong by as much
 UNKNOWN_NODE: Final = b"?"
+_MARK_S: Final = 0.01  # survives a copy in milliseconds, and hardly changes the order by ``heard_at``
 
 
-@dataclass(slots=True, frozen=True)
-class HistoryRow:
+class HistoryRow(NamedTuple):
     """A row of the lease history, in Unix time.
 
     ``node``: the name of the node that served the device, empty for the one that recorded the row, or UNKNOWN_NODE.
@@ -67,19 +66,20 @@ class HistoryRow:
     def with_times(self, convert: Callable[[float], float]) -> HistoryRow:
         """Return the row with all its times converted."""
         ended_at = None if self.ended_at is None else convert(self.ended_at)
-        return replace(self, began_at=convert(self.began_at), heard_at=convert(self.heard_at), ended_at=ended_at)
+        return self._replace(began_at=convert(self.began_at), heard_at=convert(self.heard_at), ended_at=ended_at)
 
 
 def end_mark(address: Address, mac: bytes, at: float, *, is_exact: bool) -> HistoryRow:
     """Return the row that says that a device's lease has ended at a time, or else by that time."""
-    return HistoryRow(address, mac, at, at - 1 if is_exact else at, at - 1)
+    before = at - _MARK_S
+    return HistoryRow(address, mac, at, before if is_exact else at, before)
 
 
 def combined(rows: Iterable[HistoryRow], *, bridges: bool = False) -> list[HistoryRow]:
     """Return the periods that the rows describe, newest first."""
     over: list[HistoryRow] = []
     latest: dict[Address, list[HistoryRow]] = {}  # the periods that a further row can still change
-    for row in sorted(rows, key=attrgetter("began_at")):
+    for row in sorted(rows, key=_order):
         changed = []
         is_new = not row.is_end_mark
         for period in latest.get(row.address, ()):
@@ -95,10 +95,15 @@ def combined(rows: Iterable[HistoryRow], *, bridges: bool = False) -> list[Histo
     return sorted(over, key=attrgetter("began_at"), reverse=True)
 
 
+def _order(row: HistoryRow) -> tuple[float, bool, float]:
+    """Peers report whole seconds. Of the periods that began in one second, the one that outlasts another came later."""
+    return row.began_at, row.is_end_mark, row.until
+
+
 def _continues(first: HistoryRow, second: HistoryRow, bridges: bool) -> bool:
     """Return whether ``second``, which began no earlier than ``first``, belongs to the same period."""
-    ports = [(row.circuit_id, row.remote_id) for row in (first, second)]
-    has_moved = all(map(any, ports)) and ports[0] != ports[1]  # both rows name a switch port, and the ports differ
+    first_port, second_port = (first.circuit_id, first.remote_id), (second.circuit_id, second.remote_id)
+    has_moved = first_port != second_port and any(first_port) and any(second_port)
     if first.mac != second.mac or has_moved:
         return False
     if bridges and not first.is_closed:
@@ -111,10 +116,9 @@ def _joined(first: HistoryRow, second: HistoryRow) -> HistoryRow:
     """Join two overlapping rows. The one that has heard of the device last knows best when its lease ends."""
     older, newer = sorted((first, second), key=lambda row: (int(row.heard_at), row.is_closed, row.heard_at, row.until))
     source = max(first, second, key=_authority)
-    return replace(
-        newer, began_at=first.began_at, hostname=newer.hostname or older.hostname,
-        circuit_id=newer.circuit_id or older.circuit_id, remote_id=newer.remote_id or older.remote_id,
-        node=source.node, is_first_hand=source.is_first_hand,
+    return HistoryRow(
+        first.address, first.mac, first.began_at, newer.heard_at, newer.ended_at, newer.hostname or older.hostname,
+        newer.circuit_id or older.circuit_id, newer.remote_id or older.remote_id, source.node, source.is_first_hand,
     )  # fmt: skip
 
 
@@ -130,6 +134,6 @@ def _ended_by(period: HistoryRow, row: HistoryRow) -> HistoryRow:
     if not period.heard_at <= at < period.until or (row.is_end_mark and not is_same_device):
         return period
     if is_same_device and (row.is_closed or not row.is_end_mark):
-        return replace(period, heard_at=at, ended_at=at)
+        return period._replace(heard_at=at, ended_at=at)
     is_unbounded = period.ended_at is None and not is_same_device  # the lease may have ended long before
-    return replace(period, ended_at=period.heard_at if is_unbounded else at)
+    return period._replace(ended_at=period.heard_at if is_unbounded else at)

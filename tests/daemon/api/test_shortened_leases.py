@@ -338,8 +338,8 @@ def test_a_shortened_lease_closes_only_an_open_period_of_its_own_device(lan):
     lan.run_for(SHORT_S + 10)
     close = lan.servers[0]._recorder.with_shortened_end
     row = HistoryRow(lan.held[1], mac(1), 1.0, 2.0, None)
-    assert close(replace(row, ended_at=lan.now + 60)).ended_at == pytest.approx(ends_at, abs=3)  # only an estimate
-    for other in (replace(row, ended_at=2.0), replace(row, mac=mac(2))):
+    assert close(row._replace(ended_at=lan.now + 60)).ended_at == pytest.approx(ends_at, abs=3)  # only an estimate
+    for other in (row._replace(ended_at=2.0), row._replace(mac=mac(2))):
         assert close(other) == other
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from ipaddress import AddressValueError, IPv4Address
 from operator import itemgetter
@@ -102,7 +101,7 @@ class History:
         return both(self.read(query), self._cluster.query_history(query, self._clock())).chain(merge)
 
     def _reported(self, row: HistoryRow, reporter: NodeIdentity) -> HistoryRow:
-        return row if row.node else replace(row, node=(self._name(reporter) or "").encode(), is_first_hand=True)
+        return row if row.node else row._replace(node=(self._name(reporter) or "").encode(), is_first_hand=True)
 
     def _close_ended(self, periods: list[HistoryRow]) -> Deferred[list[HistoryRow]]:
         """Check the periods that seem to last against the current leases, and return all periods.
@@ -113,7 +112,7 @@ class History:
         def close_if_over(position: int, has_ended: bool) -> list[HistoryRow]:
             if has_ended:
                 row = periods[position]
-                periods[position] = replace(row, ended_at=row.heard_at if row.ended_at is None else time.time())
+                periods[position] = row._replace(ended_at=row.heard_at if row.ended_at is None else time.time())
             return periods
 
         periods = [self._recorder.with_shortened_end(row) for row in periods]

@@ -16,9 +16,9 @@ import math
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from functools import partial
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv6Address
+from socket import inet_aton
 from typing import Final
 
 from ...core import Node
@@ -195,7 +195,7 @@ class HistoryRecorder:
         if ends_at is None or ends_at > self._clock():
             return row
         ended_at = ends_at + time.time() - self._clock()
-        return replace(row, heard_at=ended_at, ended_at=ended_at) if row.heard_at < ended_at < row.until else row
+        return row._replace(heard_at=ended_at, ended_at=ended_at) if row.heard_at < ended_at < row.until else row
 
     @property
     def slack_s(self) -> int:
@@ -291,7 +291,7 @@ def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tupl
     """Read the arguments of a hook call as the history stores them."""
     octets = bytes.fromhex(mac.replace(":", "").strip("-"))  # "-" stands for an unknown MAC address
     if duid is None:
-        return Address(int(IPv4Address(address))), octets
+        return Address(int.from_bytes(inet_aton(address))), octets  # ``ipaddress`` is slow
     text, _, bits = address.partition("/")
     first = int(IPv6Address(text))
     length = int(bits or BITS)
