@@ -45,7 +45,10 @@ class Message:
 
 
 class Judge:
-    def __init__(self):
+    """``skew_s``: by how much a server's clock may be wrong after it was set."""
+
+    def __init__(self, skew_s):
+        self._blur_s = ROUNDING_S + skew_s
         self.runs = []
         self.messages = defaultdict(list)  # by address, in the order of time
 
@@ -62,10 +65,10 @@ class Judge:
                 for period in own:
                     is_end = period["heard_at"] == period["ended_at"]
                     for renewed_at in [period["began_at"]] + [period["heard_at"]] * (not is_end):
-                        assert any(abs(ack.at - renewed_at) <= ROUNDING_S for ack in acks), (
+                        assert any(abs(ack.at - renewed_at) <= self._blur_s for ack in acks), (
                             f"no ACK was sent at {renewed_at}; {case}"
                         )
-                    span = period["began_at"] - ROUNDING_S, (period["ended_at"] or now) + ROUNDING_S
+                    span = period["began_at"] - self._blur_s, (period["ended_at"] or now) + self._blur_s
                     within = [ack for ack in acks if span[0] <= ack.at <= span[1]]
                     served_by = {ack.server_name for ack in within}
                     is_server = any(ack.server == server for ack in within)
@@ -75,11 +78,11 @@ class Judge:
                 until = math.inf
                 for ack in reversed(acks):
                     until = min(until, ack.until)  # an ACK replaces the last one
-                    start = max(first, ack.at + ROUNDING_S)
-                    end = min(last, min(until, ack.holding.ends_at, now) - ROUNDING_S)
+                    start = max(first, ack.at + self._blur_s)
+                    end = min(last, min(until, ack.holding.ends_at, now) - self._blur_s)
                     if start <= end and self._must_know(server, ack, now):
                         assert _covers(named, start, end), f"a running lease is missing: {ack}; {case}"
-                allowed = [(ack.at - ROUNDING_S, self._named_until(server, ack, messages, now)) for ack in acks]
+                allowed = [(ack.at - self._blur_s, self._named_until(server, ack, messages, now)) for ack in acks]
                 for start, end in named:
                     assert _covers(allowed, max(first, start), min(last, end)), f"named without a lease; {case}"
         for period in periods:
@@ -94,7 +97,7 @@ class Judge:
             sooner = later.at + MARGIN_S * (later.mac == ack.mac)
             if sooner < until and self._must_know(server, later, now):
                 until = sooner
-        return until + ROUNDING_S
+        return until + self._blur_s
 
     def _must_know(self, server, message, now):
         """Whether a server took part in a message, or ran beside one that knew of it, then or when it next started."""

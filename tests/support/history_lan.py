@@ -65,11 +65,12 @@ class InlineStore:
 
 
 class Machine:
-    """A server's disk and clocks. ``error_s``: by how much its wall clock is ahead."""
+    """A server's disk and clocks. Its wall clock is ahead by ``skew_s``, and until it is set by ``error_s`` too."""
 
-    def __init__(self, path, booted_at):
+    def __init__(self, path, booted_at, skew_s):
         self.path = path
         self.booted_at = booted_at
+        self.skew_s = skew_s
         self.error_s = 0.0
         self.written_at = 0.0  # by its wall clock
         self.daemon = None
@@ -134,9 +135,13 @@ def _reraise(error):
 
 
 class HistoryLan(VirtualLan):
-    """Close it after use. ``patch`` replaces the clocks by those of the machine whose code is running."""
+    """Close it after use. ``patch`` replaces the clocks by those of the machine whose code is running.
 
-    def __init__(self, directory, patch, servers, *, seed=0, **settings):
+    ``skew_s``: by how much a clock that is set may still be wrong.
+    """
+
+    def __init__(self, directory, patch, servers, *, seed=0, skew_s=0.0, **settings):
+        self.skew_s = skew_s
         self._directory = directory
         self.machines = {}
         self._current = None
@@ -155,7 +160,7 @@ class HistoryLan(VirtualLan):
         return self.now - self._current.booted_at
 
     def _wall_time(self, machine):
-        return EPOCH + self.now + machine.error_s
+        return EPOCH + self.now + machine.skew_s + machine.error_s
 
     def _enter(self, number):
         """Let a machine's code run. Returns its daemon and its uptime."""
@@ -173,7 +178,8 @@ class HistoryLan(VirtualLan):
 
     def new_machine(self, number, uptime_s):
         self._disks += 1
-        self.machines[number] = Machine(self._directory / f"store{self._disks}", self.now - uptime_s)
+        skew_s = self.rng.uniform(-self.skew_s, self.skew_s)
+        self.machines[number] = Machine(self._directory / f"store{self._disks}", self.now - uptime_s, skew_s)
 
     def _boot(self, number, *, has_carrier=True):
         self.new_machine(number, 2 * DAY_S)

@@ -25,11 +25,14 @@ def mac(client):
 
 
 class VirtualLan(VirtualSwarm):
-    """``held``: each client's address. ``granted``: the seconds of its latest ACK. Clients never answer ARP."""
+    """``held``: each client's address. ``granted``: the seconds of its latest ACK. ``names``: its host name, if any.
+
+    Clients never answer ARP.
+    """
 
     def __init__(self, servers=2, *, seed=0, **settings):
         config = replace(NodeConfig(Pool(0x0A000080, 25, 32), lease_time_s=LEASE_S, heartbeat_s=60), **settings)
-        self.held, self.granted = {}, {}
+        self.held, self.granted, self.names = {}, {}, {}
         self.is_lan_split = False
         self.deaf = ()  # the servers that receive no beacons
         self._xids, self._clients = count(1), count(1)
@@ -118,14 +121,21 @@ class VirtualLan(VirtualSwarm):
         """Return the servers that have logged an event."""
         return {number for number, log in self.logs if log.event == event}
 
-    def exchange(self, kind, client, at=None, *, ciaddr=0, options=(), to=c.BROADCAST_ADDRESS):
-        """Send a message to one server or all, and return the first reply within three seconds."""
+    def send(self, kind, client, at=None, *, ciaddr=0, options=(), to=c.BROADCAST_ADDRESS):
+        """Send a message to one server or all, and return it."""
         encoded = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {code: value.to_bytes(4, "big") for code, value in options}
+        if client in self.names:
+            encoded[c.OPT_HOSTNAME] = self.names[client]
         request = Message(xid=next(self._xids), chaddr=mac(client).ljust(16, b"\0"), ciaddr=ciaddr, options=encoded)
         self.answers.clear()
         for number in range(len(self.nodes)) if at is None else [at]:
             if number not in self.stopped:
                 self.client_sends(number, request, destination=to)
+        return request
+
+    def exchange(self, kind, client, at=None, **fields):
+        """Like ``send``, but return the first reply within three seconds."""
+        request = self.send(kind, client, at, **fields)
         for wait_s in (0.01, 0.3, 0.7, 2):
             self.run_for(wait_s)
             for answer in self.answers:

@@ -13,9 +13,10 @@ from itertools import count
 import pytest
 
 from ddhcp.core import dotted
+from ddhcp.core.policy import Policy, Reservation
 from ddhcp.dhcp import constants as c
 from support.history_judge import Holding, Judge, Message, Run
-from support.history_lan import DAY_S, EPOCH, RETENTION_S, HistoryLan
+from support.history_lan import DAY_S, EPOCH, POOL, RETENTION_S, HistoryLan
 from support.repetitions import repeated_after
 from support.seeds import SEED
 from support.virtual_lan import FIRST_SERVER, mac
@@ -23,12 +24,13 @@ from support.virtual_lan import FIRST_SERVER, mac
 HOUR_S = 3600
 LEASE_TIMES_S = (300, 1800, HOUR_S, HOUR_S, 4 * HOUR_S, DAY_S)
 RESIDENTS = 4
+PHONE = Reservation(address=POOL.prefix + 20, hostnames=(b"phone",))
 
 
 @dataclass
 class Device:
     number: int
-    leaves_at: float
+    pause_s: float = 3  # after an answer, for that of another server
     address: int = 0
     server: int = 0
     holding: Holding | None = None
@@ -40,7 +42,7 @@ class Story:
     def __init__(self, lan, rng):
         self.lan = lan
         self.rng = rng
-        self.judge = Judge()
+        self.judge = Judge(lan.skew_s)
         self._calm_s = rng.choice([2, 6, 18]) * HOUR_S  # the longest time without a mishap
         self.config = lan.nodes[0].config
         self.servers = lan.running()  # those that have not been replaced
@@ -48,6 +50,8 @@ class Story:
         self._agenda = []
         self._order = count()
         self._numbers = count(1)
+        self._phones = [Device(next(self._numbers)) for _ in range(3)]  # one phone, under each of its MAC addresses
+        lan.names = {phone.number: PHONE.hostnames[0] for phone in self._phones}
         self._runs = {}
         self._busy = set()  # the servers in the middle of a mishap
         for number in self.servers:
@@ -57,7 +61,7 @@ class Story:
         until = self.lan.now + seconds
         for _ in range(RESIDENTS):
             self._begin(self._life(math.inf), self.rng.uniform(0, 600))
-        for thread in (self._visitors(), self._mishaps(), self._queries()):
+        for thread in (self._visitors(), self._phone(), self._mishaps(), self._queries()):
             self._begin(thread)
         while self._agenda[0][0] < until:
             at, _, thread = heapq.heappop(self._agenda)
@@ -96,12 +100,25 @@ class Story:
             self._begin(self._life(self._time + self._span_s(60, 6 * HOUR_S)))
 
     def _life(self, leaves_at):
-        device = Device(next(self._numbers), leaves_at)
+        device = Device(next(self._numbers))
         while self._time < leaves_at:
             yield from self._stay(device, min(leaves_at, self._time + self._span_s(600, DAY_S)))
             if self._has_lease(device) and self.rng.random() < 0.3:
                 self._release(device)
             yield self._span_s(10, 12 * HOUR_S)  # asleep, or away
+
+    def _phone(self):
+        """A phone whose name keeps its address. It changes its MAC address, or starts over, also within a second."""
+        while True:
+            for _ in range(self.rng.randint(1, 4)):
+                device = self.rng.choice(self._phones)
+                device.pause_s = self._span_s(0.01, 3)
+                if self._has_lease(device):
+                    self._release(device)
+                self._discover(device)
+            device.pause_s = 3
+            yield from self._stay(device, self._time + self._span_s(60, 2 * HOUR_S))
+            yield self._span_s(1, HOUR_S)
 
     def _stay(self, device, until):
         """Get a lease and keep it, with the timers of RFC 2131."""
@@ -109,9 +126,7 @@ class Story:
             self._request(device, options=[(50, device.address)])
         while self._time < until:
             if not self._has_lease(device):
-                offer = self.lan.exchange(c.DISCOVER, device.number)
-                if offer is not None:
-                    self._request(device, options=[(50, offer.yiaddr), (54, offer.server_identifier)])
+                self._discover(device)
             wait_s = (device.holding.ends_at - self._time) / 2 if self._has_lease(device) else 300
             yield min(max(60, wait_s), max(0.0, until - self._time))
             if self._has_lease(device) and self._time < until:
@@ -119,15 +134,22 @@ class Story:
                 if not renew(at=device.server, to=FIRST_SERVER + device.server) and self.rng.random() < 0.5:
                     renew()
 
+    def _discover(self, device):
+        offer = self.lan.exchange(c.DISCOVER, device.number)
+        if offer is not None:
+            self._request(device, options=[(50, offer.yiaddr), (54, offer.server_identifier)])
+
     def _has_lease(self, device):
         return device.holding is not None and device.holding.ends_at > self._time
 
     def _request(self, device, **fields):
         """Send a REQUEST, and obey the first answer. Returns whether there was one."""
+        if device in self._phones:
+            self.lan.release(PHONE.address)  # so that its next MAC address is no second client
         first = self.lan.exchange(c.REQUEST, device.number, **fields)
         if first is None:
             return False
-        self.lan.run_for(3)  # for the answer of another server
+        self.lan.run_for(device.pause_s)
         answers = [each for each in self.lan.answers if each.message.xid == first.xid]
         at = EPOCH + answers[0].at
         if device.holding is not None and (first.yiaddr != device.address or device.holding.ends_at <= at):
@@ -135,6 +157,9 @@ class Story:
             device.holding = None
             self.lan.release(device.address)
         if first.message_type == c.ACK:
+            for former in self._phones if device in self._phones else ():
+                if former is not device and former.holding is not None and former.address == first.yiaddr:
+                    former.holding.ends_at = min(former.holding.ends_at, at)
             device.holding = device.holding or Holding(0)
             device.holding.ends_at = at + first.lease_time_s
             device.address, device.server = first.yiaddr, answers[0].node
@@ -149,8 +174,10 @@ class Story:
         device.holding.ends_at = self._time
         if device.server not in self.lan.stopped:
             self._tell(device, device.address, device.server, self._time, self._time, None)
-        self.lan.held[device.number] = device.address
-        self.lan.give_back(device.number, device.server)
+        server = FIRST_SERVER + device.server
+        self.lan.send(c.RELEASE, device.number, device.server, ciaddr=device.address, options=[(54, server)])
+        self.lan.release(device.address)
+        self.lan.run_for(device.pause_s)
 
     def _tell(self, device, address, number, *details):
         message = Message(mac(device.number).hex(":").upper(), self.lan.machines[number], f"server{number}", *details)
@@ -279,7 +306,9 @@ class Story:
 
 def play(seed, directory, patch, seconds):
     rng = random.Random(seed)
-    lan = HistoryLan(directory, patch, rng.choice([1, 2, 2]), seed=seed, lease_time_s=rng.choice(LEASE_TIMES_S))
+    settings = {"lease_time_s": rng.choice(LEASE_TIMES_S), "policy": Policy(reservations=(PHONE,))}
+    lan = HistoryLan(directory, patch, rng.choice([1, 2, 2]), seed=seed, skew_s=rng.choice([0.01, 0.5]), **settings)
+    lan.jitter_s = rng.choice([0.001, 0.05])
     with closing(lan):
         story = Story(lan, rng)
         story.play(seconds)
