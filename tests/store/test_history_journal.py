@@ -16,7 +16,7 @@ from ddhcp.store import disk_space
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import PRESENT, HistoryQuery, read_periods
 from ddhcp.store.history_writer import SETTLED_PER_COMMIT
-from ddhcp.store.periods import HistoryRow, combined, end_mark
+from ddhcp.store.periods import UNKNOWN_NODE, HistoryRow, combined, end_mark
 from support.history_lan import DAY_S, replace_clocks
 from support.stores import committed, load_store
 
@@ -35,18 +35,42 @@ def times(rows):
         ([(10, 10, 10), (10.2, 10.9, 10.9)], [(10, 10.9)]),
         ([(0, 10.2, 99), (0, 10, 10)], [(0, 10)]),
         ([(0, 0, 999), (10, 10, 99)], [(0, 99)]),
+        ([(10, 10, 99), (10, 10, 10)], [(10, 10), (10, 99)]),
     ],
-    ids=["a new lease in the second of a release", "one short period", "a peer's release", "a shortened lease"],
+    ids=[
+        "a new lease in the second of a release",
+        "one short period",
+        "a peer's release",
+        "a shortened lease",
+        "two in one second",
+    ],
 )
 def test_rows_in_whole_seconds_join_those_with_fractions(rows, expected):
     assert times(combined(HistoryRow(1, PHONE, *each) for each in rows)) == expected
 
 
-def test_of_two_devices_in_one_second_the_later_keeps_its_period():
+@pytest.mark.parametrize("at", [10, 11])
+def test_of_two_devices_in_one_second_the_later_keeps_its_period(at):
     own = [HistoryRow(1, PHONE, 9.2, 9.2, 9.7), HistoryRow(1, LAPTOP, 9.7, 9.7, 99)]
-    peers = [HistoryRow(1, PHONE, 10, 10, 10), HistoryRow(1, LAPTOP, 10, 10, 99)]
+    peers = [HistoryRow(1, PHONE, 10, 10, at), HistoryRow(1, LAPTOP, at, at, 99)]
     for rows in permutations(own + peers):
-        assert [row.mac for row in combined(rows, bridges=True) if row.until > 10] == [LAPTOP]
+        assert times([row for row in combined(rows, bridges=True) if row.mac == LAPTOP]) == [(9.7, 99)]
+
+
+@pytest.mark.parametrize(("heard_at", "ended_at"), [(10, 99), (0, 10)])
+def test_a_device_that_came_and_went_ends_only_a_period_that_was_not_heard_of_then(heard_at, ended_at):
+    rows = [HistoryRow(1, PHONE, 0, heard_at, 99), HistoryRow(1, LAPTOP, 10, 10, 10)]
+    assert times(combined(rows))[0] == (0, ended_at)
+
+
+def test_a_brief_lease_at_the_end_of_a_period_does_not_vouch_for_all_of_it():
+    rows = [HistoryRow(1, PHONE, 0, 0, 50), HistoryRow(1, PHONE, 50, 50, 50)]
+    assert times(combined(rows)) == [(0, 50), (50, 50)]
+
+
+def test_an_answer_bridges_no_break_in_which_another_device_had_the_address():
+    rows = [HistoryRow(1, mac, at, at, 99) for mac, at in ((PHONE, 0), (LAPTOP, 10), (PHONE, 13))]
+    assert times(combined(rows, bridges=True)) == [(0, 10), (10, 13), (13, 99)]
 
 
 def test_a_release_in_the_instant_of_its_ack_ends_the_period():
@@ -74,8 +98,8 @@ def entry(at, until, mac=PHONE, began_at=None, address=1):
     return SavePast(StoredPast(address, mac, at, until, began_at=began_at, is_since_boot=True), 0.0)
 
 
-def copy(began_at, heard_at, ended_at):
-    return SavePast(StoredPast(1, PHONE, BOOTED_AT + heard_at, BOOTED_AT + ended_at, began_at=BOOTED_AT + began_at), 0)
+def copy(began_at, heard_at, ended_at, mac=PHONE):
+    return SavePast(StoredPast(1, mac, BOOTED_AT + heard_at, BOOTED_AT + ended_at, began_at=BOOTED_AT + began_at), 0)
 
 
 def periods(store, subject=1):
@@ -90,6 +114,12 @@ def journal_length(store):
 def test_the_journal_takes_neither_a_second_copy_nor_the_end_of_nothing(store):
     store.commit([entry(10, 99), entry(10, 99), entry(11, 100, began_at=11), entry(50, -math.inf, LAPTOP)])
     assert journal_length(store) == 1
+
+
+def test_a_copy_adds_the_servers_name_once(store):
+    for node in (UNKNOWN_NODE, UNKNOWN_NODE, b"attic", b"attic"):
+        store.commit([SavePast(StoredPast(1, PHONE, 10, 99, node=node, began_at=10, is_since_boot=True), 0.0)])
+    assert (journal_length(store), read_periods(store.path, HistoryQuery(1))[0].node) == (2, b"attic")
 
 
 def test_a_device_that_gets_its_address_back_within_seconds_is_copied_twice(store):
@@ -108,22 +138,51 @@ def test_a_devices_period_ends_where_the_journal_has_the_next_device(store):
     assert periods(store, PHONE) == [(0, 500)]
 
 
+def test_a_copied_period_ends_that_of_the_former_device(store, clock):
+    store.commit([copy(0, 0, 9e5)])
+    store.commit([copy(100, 200, 200, LAPTOP)])
+    clock.uptime_s = 2 * DAY_S
+    store.commit([entry(DAY_S, DAY_S + 50)])
+    assert periods(store, PHONE) == [(0, 100), (DAY_S, DAY_S + 50)]
+
+
+@pytest.mark.parametrize(
+    ("pages", "expected"),
+    [
+        ([copy(0, 0, 990), copy(100, 100, 990, LAPTOP)], [(0, 100), (500, 990), (2000, 2050)]),
+        ([copy(0, 700, 700)], [(0, 700), (2000, 2050)]),
+    ],
+    ids=["before the page that ends it", "heard of since"],
+)
+def test_a_copy_joins_a_later_period_only_if_it_reaches_that(store, clock, pages, expected):
+    clock.uptime_s = 2 * DAY_S
+    for change in (entry(500, 990 if len(pages) > 1 else 9000), *pages, entry(2000, 2050)):
+        store.commit([change])
+    assert periods(store, PHONE) == expected
+
+
+def test_the_journal_does_not_prolong_a_period_past_the_next_device(store):
+    store.commit([copy(0, 0, 100), copy(100, 200, 200, LAPTOP), entry(50, 990)])
+    assert periods(store, PHONE) == [(0, 100)]
+
+
 def test_a_copied_period_does_not_bridge_an_end_in_the_journal(store):
     store.commit([copy(0, 0, 900), entry(100, 100)])
-    store.commit([copy(500, 600, 990)])
-    assert periods(store) == [(0, 100), (500, 990)]
+    store.commit([copy(500, 600, 990), copy(700, 700, 990, LAPTOP)])
+    assert periods(store) == [(0, 100), (500, 700), (700, 990)]
 
 
 def test_a_peer_gets_the_periods_and_then_the_journal_in_the_order_of_time(store):
     store.commit([entry(500, 990), entry(600, 600), entry(100, 200, began_at=100), copy(0, 0, 50)])
-    rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
+    clock, *rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
+    assert clock.heard_at == 1000 * (BOOTED_AT + 1000)
     assert [row.began_at for row in rows] == [BOOTED_AT, *(PRESENT - 1000 * age_s for age_s in (900, 500, 400))]
 
 
 def test_a_peer_gets_a_prompt_release_after_its_ack(store):
     store.commit([entry(10, 99), entry(10.1, 10.1)])
     rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
-    assert [row.with_times(int).is_end_mark for row in rows] == [False, True]
+    assert [row.with_times(int).is_end_mark for row in rows[1:]] == [False, True]
 
 
 def test_a_short_retention_time_does_not_revive_a_released_lease(store):

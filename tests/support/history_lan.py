@@ -16,6 +16,7 @@ from types import SimpleNamespace
 from ddhcp.core import Node, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.daemon.cluster import dispatcher
 from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.history import backfill, query, recorder
 from ddhcp.daemon.logs.event_log import EventLog
@@ -148,6 +149,7 @@ class HistoryLan(VirtualLan):
         self._disks = 0
         replace_clocks(patch, lambda: self._wall_time(self._current), self.uptime)
         patch.setattr(database, "boot_id", lambda: str(self._current.booted_at))
+        patch.setattr(dispatcher, "random", SimpleNamespace(Random=partial(random.Random, seed)))
         patch.setattr(sqlite3, "connect", _without_syncs(sqlite3.connect))
         super().__init__(servers, seed=seed, pool=POOL, keys=KEYED.keys, **settings)
 

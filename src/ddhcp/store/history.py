@@ -16,6 +16,7 @@ from ..core.ipv6.holder import DUID_AT, MAC_SIZE, around
 from ..core.ipv6.prefix import Prefix
 from ..core.ipv6.slots import slot_of
 from ..core.pool import FIRST_SLOT
+from ..primitives.identifiers import NO_ADDRESS
 from ..system.clock import boot_time
 from .contents import read_clock
 from .periods import HistoryRow, combined
@@ -25,6 +26,8 @@ EARLIER_ROWS: Final = 8  # periods from before the span of a query that its resu
 LATEST: Final = 1 << 53  # a Unix time after all others
 # A peer gets the times of a journal in milliseconds, with this for the present. Both clocks may be unset.
 PRESENT: Final = 1 << 50
+# Such a page begins with a row for this address, whose ``heard_at`` is the present in milliseconds of Unix time.
+CLOCK: Final = NO_ADDRESS
 COLUMNS: Final = "address, mac, began_at, heard_at, ended_at, hostname, circuit_id, remote_id, node"
 # SQLite stores any type in any column, and does not notice all damage.
 IS_VALID: Final = f"""
@@ -38,9 +41,12 @@ _SELECT: Final = f"""
 select * from ({_SELECT_PERIODS} and began_at < ? + 1 order by began_at desc limit {MAX_ROWS})
 union all select * from ({_SELECT_PERIODS} and began_at >= ? + 1 order by began_at limit {MAX_ROWS})
 """
+# With the periods of other devices that the journal's rows could seem to outlast.
 _SELECT_JOURNAL: Final = f"""
-select {{0}}, {COLUMNS} from past where rowid < 0 and +address in (select address from past where {{0}}) and {IS_VALID}
-order by rowid desc
+select {{0}}, {COLUMNS} from past as this where address in (select address from past where {{0}}) and {IS_VALID} and (
+    +rowid < 0
+    or not ({{0}}) and ended_at >= (select min(+began_at) from past where address = this.address and +rowid < 0)
+) order by +rowid desc
 """
 # Oldest first, or a peer would join two periods before it learns of the end between them. Each page skips all the rows
 # before it, so those are neither read nor sorted.
@@ -95,7 +101,7 @@ def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MA
         condition, values = _condition(query.subject)
         rows = [HistoryRow(*fields) for fields in db.execute(_SELECT.format(condition), (*values, query.until) * 2)]
         wanted = {(row.address, row.mac) for row in rows}
-        for is_wanted, *fields in db.execute(_SELECT_JOURNAL.format(condition), values * 2):
+        for is_wanted, *fields in db.execute(_SELECT_JOURNAL.format(condition), values * 3):
             rows.append(HistoryRow(*fields))
             if is_wanted:
                 wanted.add((rows[-1].address, rows[-1].mac))
@@ -115,7 +121,9 @@ def _copied(db: sqlite3.Connection, query: HistoryQuery, skip: int, limit: int) 
     now = boot_time() + clock[1]
     found = db.execute(_SELECT_ALL, (query.since, now - query.until, True, limit, skip))
     rows = [(rowid, HistoryRow(*fields)) for rowid, *fields in found]
-    return [row.with_times(lambda at: PRESENT + (at - now) * 1000) if rowid < 0 else row for rowid, row in rows]
+    page = [row.with_times(lambda at: PRESENT + (at - now) * 1000) if rowid < 0 else row for rowid, row in rows]
+    has_journal = any(rowid < 0 for rowid, _ in rows)
+    return [HistoryRow(CLOCK, bytes(MAC_SIZE), PRESENT, now * 1000, None), *page] if has_journal else page
 
 
 def _condition(subject: Subject) -> tuple[str, tuple[object, ...]]:

@@ -10,6 +10,7 @@ addresses with each commit.
 
 from __future__ import annotations
 
+import math
 import sqlite3
 from collections.abc import Iterable
 from itertools import zip_longest
@@ -25,7 +26,7 @@ from ..system.clock import boot_time
 from . import disk_space
 from .contents import shifted
 from .history import COLUMNS, IS_VALID, LATEST
-from .periods import SAME_EVENT_S, HistoryRow, combined, end_mark
+from .periods import SAME_EVENT_S, UNKNOWN_NODE, HistoryRow, end_mark, updated
 
 # Of uptime; a power cut may take the time server away too. A later step rather follows a pause of a virtual machine.
 CORRECTED_WITHIN_S: Final = 86400.0
@@ -45,9 +46,10 @@ update past set heard_at = ?, ended_at = ?, hostname = ?, circuit_id = ?, remote
 _OLDEST: Final = "select address from past where rowid < 0 order by rowid desc limit ?"
 _JOURNAL_OF: Final = "from past where address is ? and +rowid < 0"
 _JOURNAL: Final = f"select {COLUMNS} {_JOURNAL_OF} and {IS_VALID} order by +rowid desc"
-_PERIODS: Final = f"select rowid, {COLUMNS} from past where address = ? and +rowid > 0 and {IS_VALID}"
-_PERIODS_SINCE: Final = f"{_PERIODS} and (ended_at is null or ended_at >= ?)"
-_SAME_PERIOD: Final = f"{_PERIODS} and began_at between ?2 - {SAME_EVENT_S} and ?2 + {SAME_EVENT_S}"
+_PERIODS_SINCE: Final = f"""
+select rowid, {COLUMNS} from past where address = ? and +rowid > 0 and (ended_at is null or ended_at >= ?)
+    and {IS_VALID}
+"""
 _MAY_RUN: Final = """
 select 1 from past where address = ?1 and +mac = ?2 and (ended_at is null or ended_at > max(heard_at, ?3))
 """
@@ -55,10 +57,12 @@ _DELETE_GUESSED_ENDS: Final = """
 delete from past where address = ? and +rowid < 0 and +mac = ? and began_at >= ? and ended_at < heard_at
 """
 _EXISTS: Final = f"select 1 from past indexed by past_of_address where ({COLUMNS}) = (?, ?, ?, ?, ?, ?, ?, ?, ?)"
-# A row stands for a copy only if no other lies between them, as when a device gets its address back within seconds.
+# A row stands for a copy only if no other lies between them, as when a device gets its address back within seconds. Nor
+# does it if only the copy names the server.
 _IS_IN_JOURNAL: Final = f"""
 select 1 from past as same where address = ?1 and +rowid < 0 and +mac = ?2 and abs(began_at - ?3) < {SAME_EVENT_S}
     and abs(heard_at - ?4) < {SAME_EVENT_S} and abs(ended_at - ?5) < {SAME_EVENT_S} and (ended_at = heard_at) = ?6
+    and (node != ?7 or node = ?8)
     and not exists (select 1 from past where address = ?1 and began_at > same.began_at and began_at <= ?3)
 """
 _SHIFT: Final = "update past set began_at = began_at + ?1, heard_at = heard_at + ?1, ended_at = ended_at + ?1"
@@ -104,7 +108,7 @@ class HistoryWriter:
             if not has_journal or not (past.is_since_boot or past.began_at):
                 final.append(row)
             elif not past.is_since_boot:  # a peer's period; the journal may show that it continues no earlier one
-                _rewrite(db, db.execute(_SAME_PERIOD, (row.address, row.began_at)), [row])
+                _rewrite(db, [row], row.began_at - SAME_EVENT_S)
             else:
                 _append(db, row, is_copy=past.began_at is not None)
         _merge(db, final)
@@ -146,7 +150,7 @@ def _append(db: sqlite3.Connection, row: HistoryRow, *, is_copy: bool) -> None:
     """Add a row to the journal, if it says anything new."""
     subject = row.address, row.mac, row.began_at
     if is_copy:  # peers would copy the same rows back and forth
-        is_new = not db.execute(_IS_IN_JOURNAL, (*_values(row)[:5], row.is_closed)).fetchone()
+        is_new = not db.execute(_IS_IN_JOURNAL, (*_values(row)[:5], row.is_closed, UNKNOWN_NODE, row.node)).fetchone()
     elif row.is_end_mark:
         is_new = bool(db.execute(_MAY_RUN, subject).fetchone())
     else:
@@ -161,15 +165,15 @@ def _merge(db: sqlite3.Connection, rows: Iterable[HistoryRow]) -> None:
     by_address: dict[Address, list[HistoryRow]] = {}
     for row in rows:
         by_address.setdefault(row.address, []).append(row)
-    for address, new in by_address.items():
-        since = int(min(row.began_at for row in new))
-        _rewrite(db, db.execute(_PERIODS_SINCE, (address, since)), new)
+    for new in by_address.values():
+        _rewrite(db, new, -math.inf)
 
 
-def _rewrite(db: sqlite3.Connection, selected: sqlite3.Cursor, new: list[HistoryRow]) -> None:
-    """Join rows with some stored periods. Those keep their rowid if they can, since a peer may be copying by offset."""
+def _rewrite(db: sqlite3.Connection, new: list[HistoryRow], joins_since: float) -> None:
+    """Add rows of one address to its periods. Those keep their rowid if they can, since a peer may copy by offset."""
+    selected = db.execute(_PERIODS_SINCE, (new[0].address, int(min(row.began_at for row in new))))
     stored = {rowid: HistoryRow(*fields) for rowid, *fields in selected}
-    periods = dict.fromkeys(reversed(combined([*stored.values(), *new])))
+    periods = dict.fromkeys(reversed(updated(stored.values(), new, joins_since)))
     outdated = []
     for rowid, row in stored.items():
         if row in periods:

@@ -19,7 +19,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
-from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ..primitives.identifiers import Address
@@ -75,8 +74,8 @@ def end_mark(address: Address, mac: bytes, at: float, *, is_exact: bool) -> Hist
     return HistoryRow(address, mac, at, before if is_exact else at, before)
 
 
-def combined(rows: Iterable[HistoryRow], *, bridges: bool = False) -> list[HistoryRow]:
-    """Return the periods that the rows describe, newest first."""
+def combined(rows: Iterable[HistoryRow], *, bridges: bool = False, joins: bool = True) -> list[HistoryRow]:
+    """Return the periods that the rows describe, newest first. Unless ``joins``, overlapping ones stay apart."""
     over: list[HistoryRow] = []
     latest: dict[Address, list[HistoryRow]] = {}  # the periods that a further row can still change
     for row in sorted(rows, key=_order):
@@ -84,15 +83,32 @@ def combined(rows: Iterable[HistoryRow], *, bridges: bool = False) -> list[Histo
         is_new = not row.is_end_mark
         for period in latest.get(row.address, ()):
             if is_new and _continues(period, row, bridges):
-                changed.append(_joined(period, row))
-                is_new = False
+                changed.append(_joined(period, row) if joins else period)
+                is_new = not joins
             elif period.until < int(row.began_at):
                 over.append(period)
+            elif row.mac != period.mac and period.heard_at <= row.began_at < row.until - 1:
+                over.append(_ended_by(period, row))  # no answer bridges more than a second of another device
             else:
                 changed.append(_ended_by(period, row))
         latest[row.address] = [*changed, row] if is_new else changed
     over += [period for periods in latest.values() for period in periods]
-    return sorted(over, key=attrgetter("began_at"), reverse=True)
+    return sorted(over, key=_order, reverse=True)
+
+
+def updated(stored: Iterable[HistoryRow], new: list[HistoryRow], joins_since: float) -> list[HistoryRow]:
+    """Return the periods of one address after some new rows, newest first.
+
+    Joining cannot be undone, and the end between two periods may be yet to arrive. So the rows join only the periods
+    that began from ``joins_since`` until their own last sign. Other periods merely end where another device follows.
+    """
+    joins_until = max(row.heard_at for row in new) + SAME_EVENT_S
+    joinable: list[HistoryRow] = []
+    apart: list[HistoryRow] = []
+    for row in stored:
+        (joinable if joins_since <= row.began_at <= joins_until else apart).append(row)
+    periods = combined(joinable + new)
+    return combined(periods + apart, joins=False) if apart else periods
 
 
 def _order(row: HistoryRow) -> tuple[float, bool, float]:
@@ -109,7 +125,9 @@ def _continues(first: HistoryRow, second: HistoryRow, bridges: bool) -> bool:
     if bridges and not first.is_closed:
         return second.began_at <= first.until + 2 * BREAK_S  # with room for rounding
     # Peers report whole seconds. A device that releases its lease may get a new one within the same second.
-    return int(second.began_at) + 1 <= first.until or second.until < int(first.until) + 1
+    if int(second.began_at) + 1 <= first.until:
+        return True
+    return second.began_at < first.began_at + SAME_EVENT_S and second.until < int(first.until) + 1
 
 
 def _joined(first: HistoryRow, second: HistoryRow) -> HistoryRow:
@@ -135,5 +153,7 @@ def _ended_by(period: HistoryRow, row: HistoryRow) -> HistoryRow:
         return period
     if is_same_device and (row.is_closed or not row.is_end_mark):
         return period._replace(heard_at=at, ended_at=at)
+    if not is_same_device and row.until <= at + 1 and at < period.heard_at + SAME_EVENT_S:
+        return period  # the other device has come and gone, and by another node's clock perhaps before this one
     is_unbounded = period.ended_at is None and not is_same_device  # the lease may have ended long before
     return period._replace(ended_at=period.heard_at if is_unbounded else at)

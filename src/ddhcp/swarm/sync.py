@@ -87,7 +87,7 @@ class AddressRecord:
     if no client is known. For the other fields see :class:`ddhcp.core.records.StoredLease`.
 
     ``shortened_s``, ``shortened_ago_ms``: the length and age of the last ACK, if its lease ends before the binding
-    does; else 0. They need a stamp in every record of the section.
+    does, or if it has followed the sender's own grant; else 0. They need a stamp in every record of the section.
     """
 
     address: Address

@@ -121,7 +121,8 @@ def test_history_and_alert_urls_are_copied(lan):
     attic, cellar = (each.api.cluster for each in lan.servers)
     partner = lan.nodes[1].inspect.address
     rows = []
-    assert result_of(lan, attic.history.copy(partner, HistoryQuery(None), rows.extend, lan.now)) is Outcome.COMPLETE
+    copied = attic.history.copy(partner, HistoryQuery(None), lambda page, _: rows.extend(page), lan.now)
+    assert result_of(lan, copied) is Outcome.COMPLETE
     assert len(rows) == len(set(rows)) > 10
     found, silent = result_of(lan, attic.query_history(HistoryQuery(rows[0].mac), lan.now))
     assert not silent

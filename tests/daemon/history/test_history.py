@@ -22,6 +22,8 @@ from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.records import StoredHost, StoredLease, StoredPast
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.cluster import messages as m
+from ddhcp.daemon.cluster.history_exchange import HistoryExchange
+from ddhcp.daemon.cluster.requests import RoundTrips
 from ddhcp.daemon.history.query import History
 from ddhcp.daemon.history.recorder import PRUNE_INTERVAL_S, HistoryRecorder
 from ddhcp.daemon.runtime.deferred import settled
@@ -30,7 +32,7 @@ from ddhcp.dhcp import constants as c
 from ddhcp.settings import schema
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
-from ddhcp.store.history import HistoryQuery, read_periods
+from ddhcp.store.history import CLOCK, PRESENT, HistoryQuery, read_periods
 from ddhcp.store.periods import HistoryRow
 from ddhcp.swarm import MAX_MEMO_BYTES
 from ddhcp.system.clock import boot_time
@@ -335,7 +337,7 @@ def test_a_reply_in_the_older_format_does_not_cut_a_history_short(cluster: Recor
 
 
 def test_the_copy_of_an_open_period_ends_although_its_node_never_says_so(cluster: Recording) -> None:
-    cluster.recorders[0].copy(cluster.swarm.addresses[1], [HistoryRow(ADDRESS, PHONE, 100, 200, None)])
+    cluster.recorders[0].copy(cluster.swarm.addresses[1], [HistoryRow(ADDRESS, PHONE, 100, 200, None)], 0.0)
     (row,) = read(Path(str(cluster.stores[0].path)), ADDRESS)
     assert row.ended_at == 200 + KEYED.lease_time_s + KEYED.renewal_slack_s
 
@@ -399,8 +401,9 @@ def test_history_is_not_shared_without_a_swarm_key(cluster: Recording) -> None:
     cluster.keep(0)
     with pytest.raises(RequestError, match="config set history=30d"):
         cluster.history(0, "10.0.3.7")
-    with pytest.raises(RequestError, match="neither"):
-        cluster.history(0, "10.0.3.777")
+    for subject in ("10.0.3.777", "10.0.3.0/24"):
+        with pytest.raises(RequestError, match="neither"):
+            cluster.history(0, subject)
 
 
 def test_no_file_or_restore_deletes_the_history_by_omission() -> None:
@@ -459,3 +462,13 @@ def test_a_node_that_returns_has_the_history_of_its_absence_when_the_others_fail
             del row["heard_at"]
     assert found == expected
     assert found[0][0]["began_at"] == pytest.approx(began, abs=2)
+
+
+def test_a_copy_knows_when_it_asked_for_a_page_and_does_not_count_the_clock() -> None:
+    requests, asked_at = [], []
+    exchange = HistoryExchange(lambda peer, request: requests.append(request), RoundTrips())
+    exchange.copy(b"peer", HistoryQuery(None), lambda rows, at: asked_at.append(at), 10.0)
+    page = HistoryRow(CLOCK, bytes(6), PRESENT, 0, None), HistoryRow(ADDRESS, PHONE, PRESENT, PRESENT, PRESENT)
+    for now in (10.1, 10.2):
+        exchange.handle_reply(b"peer", m.PeriodsReply(requests[-1].number, page, has_more=True), now)
+    assert ([request.skip for request in requests], asked_at) == ([0, 1, 2], [10.0, 10.1])

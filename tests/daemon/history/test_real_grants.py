@@ -7,12 +7,15 @@ from contextlib import ExitStack, closing
 import pytest
 
 from ddhcp.core import dotted
+from ddhcp.core import events as e
+from ddhcp.core.effects import SaveLease
 from ddhcp.core.policy import Policy, Reservation
+from ddhcp.core.records import StoredLease
 from ddhcp.daemon.history import recorder
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.store import history_writer
-from ddhcp.store.history import EARLIER_ROWS, HistoryQuery, read_periods
+from ddhcp.store.history import CLOCK, EARLIER_ROWS, PRESENT, HistoryQuery, read_periods
 from ddhcp.store.periods import UNKNOWN_NODE, HistoryRow, combined
 from support.api_host import Host
 from support.history_lan import DAY_S, EPOCH, POOL, RETENTION_S, HistoryLan
@@ -45,6 +48,13 @@ class Site(HistoryLan):
         """Tell a server's history that the server has sent an ACK which another has decided."""
         daemon, _ = self._enter(at)
         daemon.recorder.on_hook(("lease", dotted(self.held[device]), mac(device).hex(":")))
+
+    def release_after_a_wait(self, device, at):
+        """Give a server a RELEASE that has waited in its socket."""
+        options = {c.OPT_MESSAGE_TYPE: bytes((c.RELEASE,))}
+        release = Message(chaddr=mac(device).ljust(16, b"\0"), ciaddr=self.held[device], options=options)
+        self.feed(at, e.DhcpReceived("client0", release.encode(), 0, FIRST_SERVER + at, waited_s=0.3))
+        self.release(self.held[device])
 
     def periods(self, number, device, *, fields=("began_at", "ended_at")):
         """Return some fields of a device's periods, oldest first, in one list."""
@@ -497,7 +507,7 @@ def test_an_ack_is_recorded_although_the_last_entry_allows_for_it_if_that_names_
 def test_a_server_does_not_claim_the_leases_of_a_peer_whose_name_it_has_forgotten(site):
     lan = site(1)
     row = HistoryRow(POOL.prefix, mac(1), lan.time() - 90, lan.time() - 30, lan.time() - 30)
-    lan.machines[0].daemon.recorder.copy(bytes(range(16)), [row])
+    lan.machines[0].daemon.recorder.copy(bytes(range(16)), [row], 0.0)
     lan.wake(0)
     assert lan.periods(0, 1, fields=("node",)) == [None]
 
@@ -527,3 +537,97 @@ def test_two_servers_that_have_served_a_device_name_the_same_one():
     # A peer reports whole seconds, so its row seems to begin first.
     assert named((b"p", 1.5, 9.5), (b"q", 1, 9)) == named((b"p", 1, 9), (b"q", 1.5, 9.5))
     assert named((b"p", 1.5, 20), (b"q", 1, 9)) == b"p"
+
+
+@pytest.fixture
+def phone(site):
+    """A pair with an address for the name "phone", which devices 1 and 2 send."""
+    lan = site(2, HOUR_S, policy=Policy(reservations=(Reservation(address=POOL.prefix + 20, hostnames=(b"phone",)),)))
+    lan.names = {1: b"phone", 2: b"phone"}
+    lan.expects_duplicates = True
+    return lan
+
+
+def test_a_partners_grant_to_the_former_mac_address_does_not_date_the_next(phone):
+    first = phone.lease(1, at=1)
+    phone.run_for(300)
+    second = phone.lease(2, at=0)
+    phone.run_for(300)
+    phone.crash(0)
+    phone.run_for(30)
+    phone.new_machine(0, HOUR_S)
+    phone.start(0)
+    assert phone.periods(0, 1) + phone.periods(0, 2) == about(first, second, second, None)
+
+
+@pytest.mark.parametrize("off_s", [300, 2 * HOUR_S], ids=["running", "over"])
+def test_an_outdated_record_of_the_former_mac_address_neither_ends_a_period_nor_begins_one(phone, off_s):
+    phone.crash(1)
+    for device in (1, 2, 1):  # so that this server's record is of a later generation
+        last = phone.lease(device, at=0)
+    phone.crash(0)
+    phone.start(1)
+    phone.run_for(off_s)
+    phone.lease(2, at=1)
+    phone.start(0)
+    phone.run_for(60)
+    phone.crash(0)
+    phone.new_machine(0, HOUR_S)
+    phone.start(0)
+    assert phone.periods(1, 1, fields=("began_at", "heard_at"))[-2:] == about(last, last)
+    assert phone.history(1, dotted(phone.held[2]), at=int(phone.time()) - 5)[0]["mac"] == mac(2).hex(":")
+
+
+@pytest.mark.parametrize(
+    ("device", "state", "age_s", "dated_s"),
+    [(2, "leased", 1, 0.02), (1, "released", 1, 0.02), (1, "leased", 1, 0), (2, "leased", 10, -10)],
+    ids=["the next device", "a release", "the same ACK", "older than any delay"],
+)
+def test_the_entries_of_an_address_keep_the_order_in_which_the_server_learns_them(site, device, state, age_s, dated_s):
+    lan = site(1)
+    daemon, now = lan._enter(0)
+    entries = []
+    daemon.runner.row_listeners.append(lambda row: entries.append(row.past))
+    first = StoredLease(POOL.prefix, b"", mac(1), "leased", now + 99, granted_s=99)
+    daemon.recorder.record(first)
+    granted_s = 99 if state == "leased" else 0
+    daemon.recorder.record(StoredLease(POOL.prefix, b"", mac(device), state, now - age_s + granted_s, b"", granted_s))
+    assert entries[-1].at == pytest.approx(now + dated_s, abs=1e-6)
+    assert (entries[-1].until == entries[-1].at) == (state == "released")
+
+
+def test_a_release_is_recorded_once_however_often_its_row_is_stored(site):
+    lan = site(1)
+    lan.run_for(100)
+    daemon, now = lan._enter(0)
+    row = SaveLease(StoredLease(POOL.prefix - 1, b"", mac(1), "kept", now + LEASE_S, released_at=now))
+    added = []
+    for device, wait_s in enumerate((10, 60, 0), 2):
+        rows = [row]
+        daemon.recorder.on_rows(rows)
+        added.append(len(rows) - 1)
+        lan.run_for(wait_s)
+        lan.lease(device)  # which clears the recorder's memory of what is over
+    assert added == [1, 0, 0]
+
+
+@pytest.mark.parametrize("asked", [0, 1])
+def test_a_release_that_has_waited_is_dated_by_its_arrival(site, asked):
+    lan = site(2)
+    began_at = lan.lease(1, at=0)
+    lan.run_for(100)
+    lan.release_after_a_wait(1, at=0)
+    released_at = lan.time()
+    lan.run_for(100)
+    assert lan.periods(asked, 1) == about(began_at, released_at)
+
+
+@pytest.mark.parametrize(("error_s", "late_s"), [(0, 0), (DAY_S, 2), (-DAY_S, -1)], ids=["set", "ahead", "behind"])
+def test_a_late_page_of_a_peers_journal_is_dated_by_its_clock_if_that_can_be_right(site, error_s, late_s):
+    lan = site(1)
+    daemon, now = lan._enter(0)
+    entries = []
+    daemon.runner.row_listeners.append(lambda row: entries.append(row.past))
+    clock = HistoryRow(CLOCK, bytes(6), PRESENT, 1000 * (lan.time() - 2 + error_s), None)
+    daemon.recorder.copy(bytes(16), [clock, HistoryRow(POOL.prefix, mac(1), PRESENT, PRESENT, PRESENT + 9000)], now - 3)
+    assert [each.at for each in entries] == [pytest.approx(now - 2 + late_s, abs=0.01)]

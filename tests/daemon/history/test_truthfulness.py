@@ -70,6 +70,7 @@ class Story:
                 self._begin(thread, wait_s)
         for number in self.lan.running():
             self.lan.set_clock(number)
+            self.lan.set_retention(number, RETENTION_S)  # a replacement may have just started
         self.lan.run_for(150)
         self._ask()
         for number in self.lan.running():

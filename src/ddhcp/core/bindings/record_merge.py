@@ -40,10 +40,10 @@ _DECLINED: Final = b"\xff\1"
 
 
 def _copy_ack(lease: Lease, record: AddressRecord, now: float) -> None:
-    """Note the ACK that a record tells of: a shortened one by any member, or else the sender's latest."""
+    """Note the ACK that a record tells of: one by any member, or else the sender's latest to this client."""
     if record.shortened_s:
         lease.note_ack(now - record.shortened_ago_ms / 1000, record.shortened_s)
-    elif record.flags & wire.HAS_GRANTED:
+    elif record.flags & wire.HAS_GRANTED and record.flags & wire.IS_CONFIRMED:
         age_s = record.granted_ago_ms / 1000
         lease.note_ack(now - age_s, int(age_s) + record.remaining_s)
 

@@ -22,7 +22,7 @@ from ..authority.waits import Waits
 from ..instants import LONG_AGO
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.component import Component, State
-from ..state.lease import DECLINED, HELD, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
+from ..state.lease import DECLINED, HELD, KEPT, LEASED, MAX_UINT32, OFFERED, ROUNDING_S, SELF, Lease, LeaseState
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..state.terms import with_margin_s
 from .channel import Channel, Update
@@ -200,7 +200,9 @@ class Encoder(Component):
             record.flags |= wire.IS_AGE_OF_GRANT
         # Rounded down, since the receiver takes this for a time in which this node has certainly granted nothing.
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
-        if lease.state is LEASED and lease.shortened_end() is not None:
+        # The receiver would take this node's grant for the last ACK, although it may have been to another MAC address.
+        is_superseded = LONG_AGO < lease.granted_at < lease.last_ack_at - ROUNDING_S
+        if lease.state is LEASED and (is_superseded or lease.shortened_end() is not None):
             record.shortened_s = lease.last_ack_s
             record.shortened_ago_ms = _whole((now - lease.last_ack_at) * 1000)
         relay_field = lease.relay_info if lease.ipv6 is None else lease.ipv6.encoded()

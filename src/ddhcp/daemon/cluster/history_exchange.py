@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from ...core.pool import FIRST_SLOT
-from ...store.history import LATEST, MAX_ROWS, HistoryQuery
+from ...store.history import CLOCK, LATEST, MAX_ROWS, HistoryQuery
 from ...store.periods import HistoryRow
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
@@ -59,18 +59,22 @@ class HistoryExchange:
         return self.requests.fetch_all(peers, request, accept, now).map(conclude)
 
     def copy(
-        self, peer: Address, query: HistoryQuery, store: Callable[[Sequence[HistoryRow]], None], now: float
+        self, peer: Address, query: HistoryQuery, store: Callable[[Sequence[HistoryRow], float], None], now: float
     ) -> Deferred[Outcome]:
-        """Pass a peer's rows for a query without a subject to ``store``, page by page."""
+        """Pass a peer's rows for a query without a subject to ``store``: each page, and when it was asked for."""
+        asked_at = now
 
         def request(number: int, skip: int) -> None:
             self._send(peer, m.PeriodsRequest(number, query, skip))
 
         def accept(reply: Reply, skip: int, now: float) -> int | None:
+            nonlocal asked_at
             if isinstance(reply, m.HistoryReply):
                 return None
-            store(reply.rows)
-            return skip + len(reply.rows) if reply.has_more and reply.rows else END
+            store(reply.rows, asked_at)
+            asked_at = now
+            count = sum(row.address != CLOCK for row in reply.rows)
+            return skip + count if reply.has_more and count else END
 
         return self.requests.fetch(peer, request, accept, now)
 

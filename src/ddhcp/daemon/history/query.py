@@ -154,7 +154,7 @@ def _subject(text: str) -> int | bytes | str:
     except AddressValueError:
         if (chaddr := parse_mac(text)) is not None:
             return chaddr[:ETHERNET_SIZE]
-    is_mistyped_address = ":" in text or not text.strip("0123456789.")
+    is_mistyped_address = ":" in text or not text.strip("0123456789./")
     if is_mistyped_address or not text.isprintable():
         raise RequestError(f"{text!r} is neither an IP address, a hardware address, a DUID nor a host name")
     return text

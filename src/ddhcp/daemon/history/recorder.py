@@ -28,14 +28,15 @@ from ...core.ipv6.prefix import BITS
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease, StoredPast
+from ...core.state.blocks import TRANSIT_S
 from ...core.state.lease import ROUNDING_S
 from ...core.state.limits import remember, sweep
 from ...core.state.terms import with_margin_s
 from ...dhcp import suboptions
 from ...primitives.identifiers import Address, NodeIdentity
-from ...store.history import PRESENT
+from ...store.history import CLOCK, PRESENT
 from ...store.history_writer import CORRECTED_WITHIN_S
-from ...store.periods import BREAK_S, UNKNOWN_NODE, HistoryRow
+from ...store.periods import BREAK_S, SAME_EVENT_S, UNKNOWN_NODE, HistoryRow
 from ..host_names import HostNames
 from ..rows import ETHERNET_SIZE
 from .lease_scan import LeaseScan
@@ -44,6 +45,8 @@ PRUNE_INTERVAL_S: Final = 3600.0
 MAX_CACHED_WRITES: Final = 65536  # cached last writes; a miss costs one extra write
 LEASES_PER_STEP: Final = 500  # recorded in one iteration of the event loop when the history is turned on
 ACK_SENT_WITHIN_S: Final = 30.0  # of its grant, since it may wait for the disk
+_BACKDATED_S: Final = 2 * TRANSIT_S + ROUNDING_S  # the most by which the core dates a release too early
+_STEP_S: Final = 0.02  # between two entries, so that a copy keeps their order
 _CIRCUIT_ID, _REMOTE_ID = 1, 2  # RFC 3046 2.0
 
 
@@ -61,8 +64,7 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
-        # By address, of this run's last entry: the holder if this node has served it, and the end allowed for.
-        self._written: OrderedDict[Address, tuple[bytes, float]] = OrderedDict()
+        self._written: OrderedDict[Address, StoredPast] = OrderedDict()  # this run's last entry
         self._to_wall = time.time() - clock()
         self._resumed_at = -math.inf  # after a pause of the machine, which hides when the earlier ACKs were
         self._started_at = -math.inf
@@ -160,26 +162,32 @@ class HistoryRecorder:
         address, mac = _address_and_holder(*arguments[1:])
         lease = self._lease_of(address, mac)
         if event.startswith("release"):
-            if lease is None:  # the address has passed to another device, or to none
+            # Another device ends the period by its ACK. Its record alone may be an outdated one from a returning peer.
+            record = self._node.inspect.record(address)
+            if lease is None and (record is None or record.state not in ("leased", "kept")):
                 self._save(self._ending(address, mac, now, is_exact=False))
             return
         ack = self._node.inspect.last_ack(lease) if lease else None
         if ack is None or ack[0] < now - ACK_SENT_WITHIN_S:  # another node has granted the lease
             ack = now, now + self._term_s(address, mac)
         at, ends_at = ack
-        holder, until = self._written.get(address, (b"", 0.0))
-        if holder != mac or not -ROUNDING_S <= until - ends_at <= self.slack_s + ROUNDING_S:
+        last = self._written.get(address)
+        until = last.until if last and last.mac == mac and not last.node else None
+        if until is None or not -ROUNDING_S <= until - ends_at <= self.slack_s + ROUNDING_S:
             self._save_all(self._granting(StoredPast(address, mac, at, ends_at + self.slack_s, is_since_boot=True)))
 
-    def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow]) -> None:
-        """Add rows that a peer has recorded."""
+    def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow], asked_at: float) -> None:
+        """Add a page of rows that a peer has read from its history at some time since ``asked_at``."""
         if not self.retention_s:
             return
         peer_name = self._name_of(peer)
-        now = self._clock()
+        read_at = now = self._clock()
+        if rows and rows[0].address == CLOCK:  # believed if it can be right, or each page's delay would reorder rows
+            read_at = min(now, max(asked_at, rows[0].heard_at / 1000 - time.time() + now))
+            rows = rows[1:]
         for sent in rows:
             is_recent = sent.began_at > PRESENT / 2
-            row = sent.with_times(lambda at: now + (at - PRESENT) / 1000) if is_recent else sent
+            row = sent.with_times(lambda at: read_at + (at - PRESENT) / 1000) if is_recent else sent
             # This node might never learn of the end of an open period.
             until = row.ended_at or row.heard_at + self._term_s(row.address, row.mac) + self.slack_s
             past = StoredPast(
@@ -247,7 +255,10 @@ class HistoryRecorder:
         acked_at, ends_at = ack or (-math.inf, math.inf)
         # An earlier release is recorded already, and an unset clock may have moved its stored time.
         if lease.released_at is not None and lease.released_at > self._started_at:
-            return [ending(min(ends_at, max(acked_at, lease.released_at)), is_exact=True)]
+            # Its first row dates a release. For safety, ``released_at`` is earlier if the message was delayed.
+            last = self._written.get(lease.address)
+            is_recorded = (last and last.until == last.at) or lease.released_at < now - _BACKDATED_S
+            return [] if is_recorded else [ending(min(ends_at, now), is_exact=True)]
         if ends_at <= now:
             # If the address was held for longer, a partner may have renewed the lease just before a crash.
             is_on_time = now <= acked_at + with_margin_s(ends_at - acked_at) + 2 * ROUNDING_S
@@ -260,20 +271,26 @@ class HistoryRecorder:
 
     def _granting(self, past: StoredPast) -> list[SavePast]:
         """Return the entry of an ACK, after a break if it is the first since the start. A full cache cannot tell."""
-        entries = [SavePast(past, kept_since=0.0)]
-        if past.address not in self._written and len(self._written) < MAX_CACHED_WRITES:
-            entries.insert(0, self._ending(past.address, past.mac, past.at - BREAK_S, is_exact=False))
-        self._note_written(past.address, b"" if past.node else past.mac, past.until or past.at)
-        return entries
+        if past.address in self._written or len(self._written) >= MAX_CACHED_WRITES:
+            return [self._next_entry(past)]
+        before = StoredPast(past.address, past.mac, past.at - BREAK_S, -math.inf, is_since_boot=True)
+        return [SavePast(before, kept_since=0.0), self._next_entry(past)]
 
     def _ending(self, address: Address, holder: bytes, at: float, *, is_exact: bool) -> SavePast:
-        self._note_written(address, b"", at + BREAK_S)  # or a break would precede this end, and take its place
-        return SavePast(StoredPast(address, holder, at, at if is_exact else -math.inf, is_since_boot=True), 0.0)
+        return self._next_entry(StoredPast(address, holder, at, at if is_exact else -math.inf, is_since_boot=True))
 
-    def _note_written(self, address: Address, holder: bytes, until: float) -> None:
+    def _next_entry(self, past: StoredPast) -> SavePast:
+        """Date an entry after the last one of its address, if only the delays of messages have put it before."""
+        last = self._written.get(past.address)
+        if last and past.at <= last.at < past.at + SAME_EVENT_S:
+            is_same = last.mac == past.mac and _is_ack(last) == _is_ack(past)
+            at = last.at if is_same else last.at + _STEP_S
+            past.at, past.until = at, at if past.until == past.at else past.until
         now = self._clock()
-        sweep(self._written, lambda _, written: written[1] < now)
-        remember(self._written, address, (holder, until), MAX_CACHED_WRITES)
+        # After an end, a break must not take its place, and a release must not be recorded again.
+        sweep(self._written, lambda _, entry: max(entry.until or 0.0, entry.at + _BACKDATED_S) < now)
+        remember(self._written, past.address, past, MAX_CACHED_WRITES)
+        return SavePast(past, kept_since=0.0)
 
     def _save_all(self, entries: list[SavePast]) -> None:
         for entry in entries:
@@ -285,6 +302,10 @@ class HistoryRecorder:
             return lease.chaddr[:ETHERNET_SIZE]
         held = self._node.inspect.slots.binding(lease)
         return holder_key(held.mac, held.address, held.length, held.duid)
+
+
+def _is_ack(past: StoredPast) -> bool:
+    return past.until is None or past.until > past.at
 
 
 def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[Address, bytes]:
