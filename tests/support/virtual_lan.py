@@ -25,14 +25,14 @@ def mac(client):
 
 
 class VirtualLan(VirtualSwarm):
-    """``held``: each client's address. ``granted``: the seconds of its latest ACK. ``names``: its host name, if any.
+    """``held``: each client's address. ``granted``: the seconds of its latest ACK. ``sent_names``: its host name.
 
     Clients never answer ARP.
     """
 
     def __init__(self, servers=2, *, seed=0, **settings):
         config = replace(NodeConfig(Pool(0x0A000080, 25, 32), lease_time_s=LEASE_S, heartbeat_s=60), **settings)
-        self.held, self.granted, self.names = {}, {}, {}
+        self.held, self.granted, self.sent_names = {}, {}, {}
         self.is_lan_split = False
         self.deaf = ()  # the servers that receive no beacons
         self._xids, self._clients = count(1), count(1)
@@ -124,8 +124,8 @@ class VirtualLan(VirtualSwarm):
     def send(self, kind, client, at=None, *, ciaddr=0, options=(), to=c.BROADCAST_ADDRESS):
         """Send a message to one server or all, and return it."""
         encoded = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {code: value.to_bytes(4, "big") for code, value in options}
-        if client in self.names:
-            encoded[c.OPT_HOSTNAME] = self.names[client]
+        if client in self.sent_names:
+            encoded[c.OPT_HOSTNAME] = self.sent_names[client]
         request = Message(xid=next(self._xids), chaddr=mac(client).ljust(16, b"\0"), ciaddr=ciaddr, options=encoded)
         self.answers.clear()
         for number in range(len(self.nodes)) if at is None else [at]:

@@ -543,7 +543,7 @@ def test_two_servers_that_have_served_a_device_name_the_same_one():
 def phone(site):
     """A pair with an address for the name "phone", which devices 1 and 2 send."""
     lan = site(2, HOUR_S, policy=Policy(reservations=(Reservation(address=POOL.prefix + 20, hostnames=(b"phone",)),)))
-    lan.names = {1: b"phone", 2: b"phone"}
+    lan.sent_names = {1: b"phone", 2: b"phone"}
     lan.expects_duplicates = True
     return lan
 

@@ -51,7 +51,7 @@ class Story:
         self._order = count()
         self._numbers = count(1)
         self._phones = [Device(next(self._numbers)) for _ in range(3)]  # one phone, under each of its MAC addresses
-        lan.names = {phone.number: PHONE.hostnames[0] for phone in self._phones}
+        lan.sent_names = {phone.number: PHONE.hostnames[0] for phone in self._phones}
         self._runs = {}
         self._busy = set()  # the servers in the middle of a mishap
         for number in self.servers:
