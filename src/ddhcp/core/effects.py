@@ -322,7 +322,7 @@ class Stopped:
     """The node has stopped; the driver may exit once its queues are empty."""
 
 
-Key = tuple[str, int | bytes]  # identifies a row: its table, and a block index or address
+Key = tuple[str, int | bytes | StoredPast | None]  # identifies a row: its table, and an index, address or entry
 StoreEffect = (
     SaveBlock | ForgetBlock | SaveLease | ForgetLease | SaveClaim | ForgetClaim | SavePeer | ForgetPeer | SaveHost
     | ForgetHost | SavePast | SaveReplicaSet | ForgetReplicaSet | SaveNode
@@ -358,5 +358,5 @@ def key_of(effect: StoreEffect) -> Key:
     if isinstance(effect, ForgetHost):
         return "host", effect.mac
     if isinstance(effect, SavePast):  # history entries never supersede each other
-        return "past", id(effect)
+        return "past", effect.past
     return "claim" if isinstance(effect, ForgetClaim) else "block", effect.index

@@ -35,7 +35,7 @@ SETTLED_PER_COMMIT: Final = 8  # addresses, besides those that the commit change
 _NO_LIMIT: Final = -1  # for SQLite
 _YEAR_S: Final = 365 * 86400
 
-_values: Final = itemgetter(slice(len(COLUMNS.split(", "))))
+_values: Final = itemgetter(*range(len(COLUMNS.split(", "))))
 _PUT: Final = f"insert or replace into past (rowid, {COLUMNS}) values (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _APPEND: Final = _PUT.replace("(?,", "((select min(0, coalesce(min(rowid), 0)) - 1 from past),")
 _INSERT: Final = _PUT.replace("(?,", "((select max(0, coalesce(max(rowid), 0)) + 1 from past),")
