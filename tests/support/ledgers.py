@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 
 import pytest
-
 from ddhcp.core.compat.capabilities import CAPABILITIES
+
 from ddhcp.core.config import NodeConfig
 from ddhcp.core.identity.peer import Peer
 from ddhcp.core.pool import Pool

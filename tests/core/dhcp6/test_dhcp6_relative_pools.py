@@ -4,9 +4,9 @@ import math
 from dataclasses import replace
 
 import pytest
+from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import events as e
-from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.membership import discovery

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
+from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import events as e
-from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.membership import discovery
 from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
 from ddhcp.swarm.constants import CAN_STAND_BY

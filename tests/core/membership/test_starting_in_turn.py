@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.membership.claim_sync import MANY_REQUESTERS, REQUESTS_PER_ROUND, START_S, TOGETHER_S
 from ddhcp.core.state.peers import RESCAN_S
 from ddhcp.swarm import HeardClaim, Hello, SwarmCodec

@@ -8,12 +8,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.authority.states import HELD
-from ddhcp.core.compat.capabilities import CAPABILITIES
 from ddhcp.core.ownership.inherited_blocks import MAX_FOR_RENEWALS
 from ddhcp.core.policy import Policy
 from ddhcp.core.state.blocks import TRANSIT_S
