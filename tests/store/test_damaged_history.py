@@ -169,6 +169,15 @@ def test_a_file_that_has_lost_its_last_pages_keeps_its_leases(path):
     assert assert_survives(path, "interior")[0]
 
 
+@pytest.mark.parametrize("percent", [30, 90])
+def test_a_file_that_has_lost_its_end_in_a_power_cut_keeps_the_leases_in_its_log(path, tmp_path, percent):
+    with closing(SqliteStore(path)) as store:
+        store.commit([lease(1)])
+        cut = shutil.copytree(path.parent, tmp_path / "cut") / path.name
+    os.truncate(cut, cut.stat().st_size // PAGE * percent // 100 * PAGE)
+    assert [row.address for row in load_store(cut).leases] == [1, *ADDRESSES]
+
+
 def test_a_damaged_page_of_the_leases_is_not_passed_off_as_rescued(path):
     with closing(sqlite3.connect(path)) as db:
         (page,) = db.execute("select rootpage from sqlite_schema where name = 'lease'").fetchone()

@@ -43,19 +43,26 @@ def rescue(path: Path, aside: Path | None = None) -> str | None:
             with closing(sqlite3.connect(fresh)) as new:
                 _copy_tables(old, new, tables)
                 loss = _copy_history(old, new)
-            # The old file's log must not be applied to the new one.
-            (is_busy, _, _) = old.execute("pragma wal_checkpoint(truncate)").fetchone()
-            if is_busy:
-                raise OSError("another program is reading the damaged store")
+            _empty_log(old)
         with suppress(OSError):  # FAT has no links
             if aside is not None:
                 os.link(path, aside)
-        for suffix in stored_files.SQLITE_SUFFIXES:
+        for suffix in stored_files.SQLITE_SUFFIXES:  # the old file's log must not be applied to the new one
             Path(f"{path}{suffix}").unlink(missing_ok=True)
         rename(fresh, path)
     finally:
         fresh.unlink(missing_ok=True)
     return loss
+
+
+def _empty_log(old: sqlite3.Connection) -> None:
+    """Move the log into the old file, which stays the store if a crash comes before the rename. Raises OSError."""
+    try:
+        (is_busy, _, _) = old.execute("pragma wal_checkpoint(truncate)").fetchone()
+    except sqlite3.DatabaseError:  # SQLite refuses a file that is much shorter than its log says; the copy has its rows
+        return
+    if is_busy:
+        raise OSError("another program is reading the damaged store")
 
 
 def _intact_tables(old: sqlite3.Connection) -> dict[str, list[Row]] | None:
