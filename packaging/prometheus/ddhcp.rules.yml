@@ -262,13 +262,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: No device is admitted"
           description: "Every served subnet admits only devices with a reservation, and there is none. Reserve addresses, or remove reservations-only or only from a subnet."
-      - alert: DdhcpRouterNotRedundant
-        expr: ddhcp_problem{name="router-not-redundant"} == 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }}: Router not redundant"
-          description: "Only version 0.9 reports this: all clients get one DHCP server as their router, although another forwards. Nothing, unless both are meant as routers; then upgrade them, and set routers to this-server."
       - alert: DdhcpRelayDropped
         expr: ddhcp_problem{name="relay-dropped"} == 1
         for: 5m

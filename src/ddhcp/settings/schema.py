@@ -432,7 +432,7 @@ GROUP: Setting[str | None] = Setting(
     example="ddhcp", flags=("--group",), flag_help="group to run as",
 )  # fmt: skip
 LOG_FILE: Setting[str | None] = Setting(
-    "log.file", OUTPUT_PATH, None, "Path of the log file, which is reopened on SIGHUP", "none",
+    "log.file", OUTPUT_PATH, None, "Log file, created with mode 640 and reopened on SIGHUP", "none",
     example="/var/log/ddhcp.log", flags=("--log-file",), flag_help="log to a file, reopened on SIGHUP", reloadable=True,
 )  # fmt: skip
 SYSLOG = Setting(

@@ -28,6 +28,9 @@ from prometheus_client.parser import text_string_to_metric_families
 from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
+from ddhcp.daemon.health.entries import entries
+from ddhcp.daemon.health.findings import FINDINGS
+from ddhcp.daemon.health.occurrences import finding
 from ddhcp.daemon.http import acceptor, service, uvicorn_runner
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.connection import HEADER_TIMEOUT_S, Connection
@@ -35,7 +38,8 @@ from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
 from ddhcp.daemon.http.event_stream import MAX_STREAMS
 from ddhcp.daemon.http.listeners import BACKLOG
 from ddhcp.daemon.http.metrics import Counters
-from ddhcp.daemon.http.middleware import MAX_BODY, host_is_known
+from ddhcp.daemon.http.middleware import MAX_BODY, PUBLIC, host_is_known
+from ddhcp.daemon.http.queries import Queries
 from ddhcp.daemon.http.service import HttpServer
 from ddhcp.daemon.http.tls import server_context
 from ddhcp.daemon.http.tokens import read_tokens
@@ -165,6 +169,21 @@ def test_readiness_fails_while_the_store_fails(server: HttpServer, daemon: Daemo
     while (found := ask(server, "/readyz"))[0] == 200 and time.monotonic() < deadline:
         pass  # a status may be kept for a moment
     assert (found[0], found[1]["state"], found[1]["problems"][0]["name"]) == (503, "failing", "store-failing")
+
+
+def test_no_finding_names_a_device_on_a_route_without_a_token(server: HttpServer, monkeypatch) -> None:
+    device = "02:00:5e:10:00:11"
+    found = [finding(name, device, device, subjects=[device]) for name in FINDINGS]
+    read_status = Queries.status
+
+    async def status(queries: Queries) -> Any:
+        problems = [each.as_json() for each in found]
+        return await read_status(queries) | {"problems": problems, "attention": entries(found)}
+
+    monkeypatch.setattr(Queries, "status", status)
+    answers = {path: ask(server, path)[1] for path in PUBLIC}
+    assert device not in str(answers)
+    assert {each["name"] for kind in ("problems", "warnings") for each in answers["/readyz"][kind]} == set(FINDINGS)
 
 
 def test_the_block_map_covers_the_pool_or_a_window(server: HttpServer, daemon: Daemon) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 import socket
 import time
 from datetime import datetime
@@ -174,3 +175,16 @@ def test_log_write_errors_are_ignored(capfd: pytest.CaptureFixture[str], monkeyp
 def test_a_log_file_that_cannot_be_opened_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No such file"):
         make_handler(file=str(tmp_path / "missing" / "log"), syslog=False, as_json=False)
+
+
+def test_other_users_cannot_read_the_log_file_even_after_a_rotation(tmp_path) -> None:
+    path = tmp_path / "log"
+    umask = os.umask(0)
+    try:
+        handler = make_handler(file=str(path), syslog=False, as_json=False)
+        path.rename(tmp_path / "log.1")
+        handler.reopen()
+        handler.close()
+    finally:
+        os.umask(umask)
+    assert [each.stat().st_mode & 0o777 for each in tmp_path.iterdir()] == [0o640, 0o640]

@@ -53,8 +53,8 @@ def config_findings(manager: ConfigManager) -> list[Finding]:
         found.append(finding("config-not-saved", f"This server {manager.save_error}."))
     if stranded := manager.effective.stranded_hosts():
         first = f"{min(stranded)}: {stranded[min(stranded)]}"
-        text = f"Reservations in {manager.effective.local.file} that are not in force: {len(stranded)} ({first})."
-        found.append(finding("own-reservations-invalid", text))
+        text = f"Reservations in {manager.effective.local.file} that are not in force: {len(stranded)}."
+        found.append(finding("own-reservations-invalid", text, f"({first})"))
     hosts = {key: why for key, why in manager.inactive().items() if key.startswith(HOST_KEYS)}
     others = {key: why for key, why in manager.effective.rejected.items() if key not in hosts}
     conflicts = {
@@ -68,8 +68,8 @@ def config_findings(manager: ConfigManager) -> list[Finding]:
     ):
         if reasons:
             key = min(reasons)
-            message = f"{what}: {len(reasons)} ({key}: {reasons[key]}). See: ddhcpctl config status"
-            found.append(finding(name, message))
+            message = f"{what}: {len(reasons)}. See `ddhcpctl config status`."
+            found.append(finding(name, message, f"({key}: {reasons[key]})"))
     return found
 
 

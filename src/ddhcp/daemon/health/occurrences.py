@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class Finding:
     """A fault or risk that exists now. ``name``: its type in the catalogue. ``text``: the cause and remedy.
 
-    ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
+    ``example`` names clients, so it is left out of the ``summary`` and of most alerts. ``subjects``: the
     servers, interfaces or subnets concerned; alerts follow each separately. ``remedies`` and ``subnets``: the commands
     and networks that the text names. ``server``: in a check, the peer that has the finding. ``causes``: further
     findings under which the status lists this one. Unlike with ``FindingType.follows``, its alert stays separate.

@@ -16,6 +16,7 @@ from starlette.routing import Route
 from ...control_protocol.commands import Command
 from ..api.arguments import RequestError
 from ..api.request_queue import Busy
+from ..health.findings import FINDINGS
 from ..runtime.budgets import OverBudget
 from . import metrics
 from .endpoint import Endpoint
@@ -100,9 +101,12 @@ async def _liveness(queries: Queries, request: Request) -> Response:
 
 
 async def _readiness(queries: Queries, request: Request) -> Response:
-    """Answer ``/readyz``. It needs no token, so it has only the summary of each finding, not the full text."""
+    """Answer ``/readyz``. It needs no token, so it has the catalogue's words, never those of an occurrence."""
     status = await queries.status()
-    findings = [{"name": each["name"], "level": each["level"], "text": each["summary"]} for each in status["problems"]]
+    findings = [
+        {"name": each["name"], "level": each["level"], "text": FINDINGS[each["name"]].cause}
+        for each in status["problems"]
+    ]
     failing = [finding for finding in findings if finding["level"] == "failing"]
     warnings = [finding for finding in findings if finding["level"] == "warning"]
     if status["stopping"]:

@@ -4,11 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
+from functools import partial
+from io import TextIOWrapper
 from logging.handlers import SysLogHandler, WatchedFileHandler
 
 
 class FileHandler(WatchedFileHandler):
     """A file handler that detects rotation and ignores write errors."""
+
+    def _open(self) -> TextIOWrapper:
+        # The log names devices, so a new file is closed to other users. An existing one keeps its mode.
+        return open(self.baseFilename, "a", encoding="utf-8", opener=partial(os.open, mode=0o640))
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write a log line. While the file cannot be written, lines are lost."""

@@ -63,7 +63,7 @@ def make_handler(*, file: str | None, syslog: bool, as_json: bool) -> logging.Ha
     if file is not None:
         from .handlers import FileHandler  # lazy, for faster startup
 
-        handler = FileHandler(file, encoding="utf-8")
+        handler = FileHandler(file)
         handler.setFormatter(EventFormatter(as_json=as_json))
     elif syslog:
         from .handlers import SyslogHandler
