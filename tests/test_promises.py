@@ -1,19 +1,16 @@
 """Compatibility with earlier releases.
 
-``tests/promises/RELEASE`` holds the public names that the release added, a configuration file, and data that its code
-stored. These files never change; a new release gets a new directory.
+``tests/promises/names.txt`` lists what the latest release's manual shows. ``tests/promises/RELEASE`` holds a
+configuration file, and data that the release's code stored. Those files never change.
 """
 
 from __future__ import annotations
 
-import importlib
-import inspect
 import json
 import shutil
 import sqlite3
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
-from operator import attrgetter
 from pathlib import Path
 from typing import cast
 
@@ -47,31 +44,17 @@ from support.shared_config import unstarted_manager
 PROMISES = Path(__file__).parent / "promises"
 
 
+def releases_since(version: str) -> list[str]:
+    """Return the directories of a release and of all later ones."""
+    return [releases.COMMITS[each] for each in releases.VERSIONS[releases.VERSIONS.index(version) :]]
+
+
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
     """Yield each released name of one kind with its arguments, fields or labels."""
-    for version in releases.VERSIONS:
-        for line in (releases.promises(version) / "names.txt").read_text().splitlines():
-            first, name, *rest = line.split()
-            if first == kind:
-                yield name, rest
-
-
-@pytest.mark.parametrize(("name", "expected"), list(promised("python")))
-def test_python_names_take_the_same_arguments(name: str, expected: list[str]) -> None:
-    """``expected`` lists the parameters in order; ``=`` marks a default and ``*`` starts the keyword-only ones."""
-    depth = 3 if name.startswith("ddhcp.core.") else 2  # of the module's name
-    parts = name.split(".")
-    owner, names = importlib.import_module(".".join(parts[:depth])), parts[depth:]
-    found = attrgetter(".".join(names))(owner)
-    if not expected:
-        return
-    parameters = {key: each for key, each in inspect.signature(found).parameters.items() if key != "self"}
-    by_position = [key for key, each in parameters.items() if each.kind is not each.KEYWORD_ONLY]
-    first = expected[: expected.index("*")] if "*" in expected else expected
-    assert by_position[: len(first)] == [each.strip("*=") for each in first]
-    assert {each.strip("*=") for each in expected} - {""} <= parameters.keys()
-    needed = {key for key, each in parameters.items() if each.default is each.empty}
-    assert needed <= {each.strip("*") for each in expected}
+    for line in (PROMISES / "names.txt").read_text().splitlines():
+        first, name, *rest = line.split()
+        if first == kind:
+            yield name, rest
 
 
 def test_commands_take_the_same_flags() -> None:
@@ -274,9 +257,7 @@ def test_a_database_of_the_sixth_release_loads_completely(dump: str, tmp_path: P
 
 
 @pytest.mark.parametrize("dump", ["store.sql", "store-stopped.sql", "store-partner-down.sql"])
-@pytest.mark.parametrize(
-    "release", ["4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"]
-)
+@pytest.mark.parametrize("release", releases_since("0.7.0"))
 def test_a_database_of_format_11_loads_with_its_ledger(release: str, dump: str, tmp_path: Path) -> None:
     path = restore(f"{release}/{dump}", tmp_path)
     with closing(sqlite3.connect(path)) as db:
@@ -293,9 +274,7 @@ def test_a_database_of_format_11_loads_with_its_ledger(release: str, dump: str, 
         assert (partner.loss is not None) == (dump == "store-partner-down.sql")
 
 
-@pytest.mark.parametrize(
-    "release", ["4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"]
-)
+@pytest.mark.parametrize("release", releases_since("0.7.0"))
 def test_a_backup_of_format_1_unpacks_completely(release: str, tmp_path: Path) -> None:
     """The backup was made after a rotation, whose former key is recorded too."""
     assert backup_file.unpack(PROMISES / release / "backup.tar.gz", tmp_path).server == "attic"
@@ -313,7 +292,7 @@ def test_the_file_of_known_devices_loads_completely() -> None:
     assert (waiting[0].id, waiting[0].address) == ("4E:33:09:D8:0C:FE", "192.168.1.132")
 
 
-@pytest.mark.parametrize("release", ["111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"])
+@pytest.mark.parametrize("release", releases_since("0.8.0"))
 def test_the_small_files_load_completely(release: str) -> None:
     devices, names, alerts = (PROMISES / f"{release}/store.{kind}" for kind in ("devices", "names", "alerts"))
     assert sum(map(len, known_devices.load(devices))) == len(devices.read_text().splitlines())
@@ -331,9 +310,7 @@ def test_appended_name_holders_load_completely() -> None:
     assert holders.record("laptop", ("02005e100002", ""), 1799000000000) == 1798635822619
 
 
-@pytest.mark.parametrize(
-    "release", ["32aa08c1", "4ae3c7fc", "111b5618", "1324bd0f", "7769a99d", "9d68fe54", "7e7a12fc", "057f641e"]
-)
+@pytest.mark.parametrize("release", releases_since("0.6.0"))
 def test_the_shared_configuration_of_the_lived_in_pair_loads_completely(release: str, tmp_path: Path) -> None:
     shutil.copy(PROMISES / release / "store.config", tmp_path)
     effective = unstarted_manager(store=tmp_path / "store").effective

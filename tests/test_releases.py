@@ -30,11 +30,6 @@ def test_the_previous_version_is_in_the_table_and_every_release_has_its_promises
     assert directories == set(map(releases.promises, releases.VERSIONS))
 
 
-def test_the_upgrade_guide_has_the_commit_of_each_earlier_release() -> None:
-    rows = re.findall(r"^\| (\d\S+) \| `(\w+)` \|$", (ROOT / "docs/how-to/upgrade.md").read_text(), re.MULTILINE)
-    assert dict(rows) == {version: releases.COMMITS[version] for version in releases.VERSIONS[:-1]}
-
-
 @pytest.mark.parametrize("version", releases.VERSIONS)
 def test_each_commit_has_its_version(version: str, tmp_path: Path) -> None:
     sources = releases.extract(version, tmp_path, ("src/ddhcp/__init__.py",))

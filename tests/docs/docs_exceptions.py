@@ -5,7 +5,7 @@ from __future__ import annotations
 from support import mesh_guide, releases
 
 RECURSIVE = "it runs this very test"
-WHEEL_FILE = "./ddhcp-0.14.0-py3-none-manylinux_2_36_x86_64.whl"
+WHEEL_FILE = "./ddhcp-0.15.0-py3-none-manylinux_2_36_x86_64.whl"
 WHEEL = "tests/packaging/test_wheel.py takes it from the page and runs it"
 CI_BEFORE = "CI runs it before the tests"
 CI_AFTER = "CI runs it after the tests"
@@ -130,8 +130,8 @@ NOT_RUN = {
     "make defconfig": ROUTER,
     "make package/feeds/ddhcp/openwrt/compile": ROUTER,
     "opkg remove ddhcpd": ROUTER,
-    "opkg install ./ddhcp_0.14.0-r1_all.ipk": ROUTER,
-    "apk add --allow-untrusted ./ddhcp-0.14.0-r1.apk": ROUTER,
+    "opkg install ./ddhcp_0.15.0-r1_all.ipk": ROUTER,
+    "apk add --allow-untrusted ./ddhcp-0.15.0-r1.apk": ROUTER,
     "uci set ddhcpd.settings.enabled=1": ROUTER,
     "uci set ddhcpd.settings.block_network=10.0.0.0/16": ROUTER,
     "uci commit ddhcpd": ROUTER,

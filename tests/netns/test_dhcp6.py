@@ -140,8 +140,8 @@ def test_clients_keep_their_leases_and_routes_through_the_death_of_either_server
 
 
 @pytest.mark.parametrize("site", [7], indirect=True)
-def test_a_pair_of_version_0_4_keeps_its_clients_through_a_rolling_upgrade(site: Site, tmp_path: Path) -> None:
-    sources = releases.extract("0.4.0", tmp_path)
+def test_a_released_pair_keeps_its_clients_through_a_rolling_upgrade(site: Site, tmp_path: Path) -> None:
+    sources = releases.extract(releases.LATEST, tmp_path)
     file = tmp_path / "pair.toml"
     file.write_text(f'client-interfaces = ["lan0"]\n{TIMERS}{subnet(1)}')
 
@@ -169,10 +169,8 @@ def test_a_pair_of_version_0_4_keeps_its_clients_through_a_rolling_upgrade(site:
     wait(lambda: all("learning-ended" in node.read_log() for node in nodes), "both servers")
     clients: dict[Client, tuple[str, str]] = {}
     add_replicated_clients(3, 4)
-    # The claims that these clients caused end meanwhile. Version 0.4 waits a lead time for one that meets its stop.
-    wait_for_renewals(clients, time.monotonic())
     for server in SERVERS:
-        assert "subnet_redundancy" not in api(nodes[server], "status"), "the released daemon is running"
+        assert api(nodes[server], "status")["version"] == releases.LATEST, "the released daemon is running"
         nodes[server].stop()
         nodes[server] = start(server)
         wait(lambda: all(node.is_responding() and not problems(node) for node in nodes), "health")

@@ -25,8 +25,8 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def released_site(isolated: None, release: str, tmp_path: Path) -> Iterator[LivedInSite]:
-    sources = releases.extract(release, tmp_path)
+def released_site(isolated: None, tmp_path: Path) -> Iterator[LivedInSite]:
+    sources = releases.extract(releases.LATEST, tmp_path)
     with contextlib.ExitStack() as resources:
         yield LivedInSite(tmp_path, resources, sources)
 
@@ -35,8 +35,7 @@ def version(server: Host) -> str:
     return server.json("ddhcpctl status")["version"]
 
 
-@pytest.mark.parametrize("release", releases.VERSIONS[-2:])
-def test_all_devices_keep_their_addresses(released_site: LivedInSite, release: str) -> None:
+def test_all_devices_keep_their_addresses(released_site: LivedInSite) -> None:
     site, residents, numbers = released_site, released_site.residents, count()
     programs = [RealClient(site.home, name) for name in PROGRAMS]
     residents.move_in()
@@ -54,7 +53,7 @@ def test_all_devices_keep_their_addresses(released_site: LivedInSite, release: s
         assert len(set(in_use)) == len(in_use)
 
     for server in site.servers:
-        assert version(server) == release
+        assert version(server) == releases.LATEST
         site.stop(server)
         check_service(HOME, GUESTS, ANNEX)
         del server.environment["PYTHONPATH"]

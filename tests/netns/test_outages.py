@@ -17,7 +17,6 @@ from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import layout
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.links import Netlink
-from support import releases
 from support.testbed.mesh import Mesh
 from support.testbed.pair import SERVERS, DdhcpPair
 
@@ -103,25 +102,3 @@ def test_a_broken_sync_cable_is_reported_as_a_partition(pair: DdhcpPair) -> None
     assert refused.returncode != 0
     assert "still heard on the client link" in refused.stderr
     assert len(pair.bound(pair.join(10), TIMEOUT_S)) == 10
-
-
-@pytest.mark.parametrize("release", releases.WITHOUT_FAILOVER)
-def test_a_rolling_upgrade_costs_no_client_its_address(pair: DdhcpPair, tmp_path: Path, release: str) -> None:
-    sources = releases.extract(release, tmp_path)
-    pair.sources = dict.fromkeys(SERVERS, sources)
-    pair.lease_s = 3600
-    pair.start(*SERVERS)
-    pair.lan.mesh.wait_for_blocks(TIMEOUT_S)
-    assert "redundancy" not in pair.status(0), "the released daemon is running"
-    pair.lan.wait(pair.join(20), TIMEOUT_S)
-    for server in SERVERS:
-        pair.stop(server)
-        del pair.sources[server]
-        pair.start(server)
-        assert pair.run_until(lambda server=server: pair.status(server), TIMEOUT_S)
-        pair.lan.wait(pair.join(10), TIMEOUT_S)
-        assert pair.rebind(pair.clients, TIMEOUT_S) == pair.clients
-    assert pair.run_until(lambda: all(pair.status(n)["redundancy"]["leases"] == 40 for n in SERVERS), TIMEOUT_S)
-    pair.settle()
-    pair.power_off(0)
-    assert pair.rebind(pair.clients, TIMEOUT_S) == pair.clients

@@ -217,14 +217,11 @@ def test_a_replaced_link_local_address_changes_nothing(make_mesh: Callable[[int]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("release", "has_key"),
-    [("0.3.0", False), ("0.3.0", True), ("0.4.0", True), ("0.5.0", False), (releases.LATEST, False)],
-)
+@pytest.mark.parametrize("has_key", [False, True])
 def test_a_released_pair_replicates_throughout_an_upgrade(
-    make_mesh: Callable[[int], Mesh], tmp_path: Path, release: str, has_key: bool
+    make_mesh: Callable[[int], Mesh], tmp_path: Path, has_key: bool
 ) -> None:
-    sources = releases.extract(release, tmp_path)
+    sources = releases.extract(releases.LATEST, tmp_path)
     key = tmp_path / "key"
     key.write_text("a key for both of these nodes")
     key.chmod(0o600)

@@ -85,19 +85,15 @@ def test_so_it_is_after_an_upgrade_from_a_set_up_that_stored_nothing(router: Hos
 
 
 @pytest.mark.repetition
-@pytest.mark.parametrize("release", [None, "0.9.0"], ids=["gains a VPN", "does not know this-server"])
-def test_a_partner_goes_on_naming_the_router(switch: Switch, router: Host, tmp_path: Path, release: str | None) -> None:
+def test_a_partner_that_gains_a_vpn_goes_on_naming_the_router(switch: Switch, router: Host) -> None:
     nas = switch.host("cellar", SECOND)
     nas.run(f"ip route replace default via {FIRST}; echo nameserver {FIRST} >/etc/resolv.conf; {START['forwarding']}")
-    if release:
-        nas.environment["PYTHONPATH"] = str(releases.extract(release, tmp_path))
     nas.run(router.json("ddhcp init -c eth0")["join_command"])
-    assert ("this-server" in router.run("ddhcpctl config show").stdout) == bool(release)
-    if not release:
-        nas.run("""
-            echo nameserver 10.77.0.53 >/etc/resolv.conf; ip link add vpn0 up type bridge
-            ip address add 10.77.0.7/24 dev vpn0; ip route replace default dev vpn0
-        """)
+    assert "this-server" not in router.run("ddhcpctl config show").stdout
+    nas.run("""
+        echo nameserver 10.77.0.53 >/etc/resolv.conf; ip link add vpn0 up type bridge
+        ip address add 10.77.0.7/24 dev vpn0; ip route replace default dev vpn0
+    """)
     router.run(f"ddhcpctl drain; {AWAIT_EXIT}")
     (client,) = clients(1)
     assert switch.lease([client])

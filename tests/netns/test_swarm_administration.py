@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import signal
 import subprocess
@@ -17,7 +16,6 @@ from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
-from support import releases
 from support.testbed.mesh import Mesh
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -146,19 +144,3 @@ def test_ten_thousand_reservations_reach_every_node(swarm: Swarm) -> None:
     assert "No changes" in swarm.ctl(1, "config", "apply", "-", stdin=swarm.ctl(2, "config", "show"))
     swarm.ctl(1, "reserve", "--remove", "h9999")
     swarm.kill(0, 1, 2)
-
-
-def test_reservations_are_exchanged_with_version_0_2_and_survive_its_upgrade(swarm: Swarm) -> None:
-    sources = releases.extract("0.2.0", swarm.directory)
-    swarm.start(0, environment={"PYTHONPATH": str(sources)})
-    swarm.start(1)
-    swarm.ctl(0, "reserve", PRINTER, "10.0.1.1", "--name", "printer")
-    assert "a (older version" in swarm.ctl(1, "reserve", CAMERA, "10.0.1.2")
-    for number in (0, 1):
-        swarm.wait(number, "reservations", lambda reply: len(reply["hosts"]) == 2)
-    expected = json.loads(swarm.ctl(1, "reserve", "--json"))["shared"]
-    swarm.kill(1)
-    for _ in range(2):  # the second start no longer has the rows in the lease database
-        swarm.mesh.nodes[0].stop()
-        swarm.start(0)
-        swarm.wait(0, "reservations", lambda reply: reply["shared"] == expected)

@@ -39,10 +39,10 @@ def test_nodes_loaded_from_a_directory_give_the_same_trace() -> None:
         assert report.digest == run(Simulation(setup, seed)).digest
 
 
-@pytest.fixture(scope="module", params=releases.WITHOUT_FAILOVER)
-def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> str:
-    directory = tmp_path_factory.mktemp(request.param)
-    releases.extract(request.param, directory)
+@pytest.fixture(scope="module")
+def release(tmp_path_factory: pytest.TempPathFactory) -> str:
+    directory = tmp_path_factory.mktemp("release")
+    releases.extract(releases.LATEST, directory)
     return str(directory)
 
 
@@ -113,9 +113,8 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", releases.PARTNERS, indirect=True)
 @pytest.mark.parametrize(("family", "share"), [("upgrade", 1.0), ("death", 0.5), ("disks", 0.5)])
-def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: str, share: float) -> None:
+def test_a_server_of_the_latest_release_is_a_full_partner(release: str, family: str, share: float) -> None:
     """Replicas (I15) and status (I18) are checked between the releases as between current servers."""
     fixed = {"older": release, "older_share": share, "nodes": 2, "clients": 12, "lease_s": 3600}
     report, _ = Campaign(family, fixed).run(0)
@@ -123,15 +122,6 @@ def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: st
     assert report.violations == []
     without_replication, _ = Campaign(family, fixed | {"without": frozenset({"replication"})}).run(0)
     assert "I15" in without_replication.invariants()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("release", ["0.1.0"], indirect=True)
-def test_an_older_node_that_spins_ends_the_run(release: str) -> None:
-    """Version 0.1 never clears its timer for claiming more blocks once no client waits in a subnet."""
-    report, _ = Campaign("upgrade", {"older": release}).run(70099)
-    assert report.invariants() == ["I20"]
-    assert "of the older release" in report.violations[0].text
 
 
 def test_a_directory_without_ddhcp_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -58,7 +58,7 @@ def test_nodes_without_disks_learn_the_survivors_claims_despite_loss():
 @pytest.mark.interpreted
 @pytest.mark.repetition
 def test_nodes_of_the_last_release_learn_all_claims_too(tmp_path):
-    releases.extract("0.13.0", tmp_path)
+    releases.extract(releases.LATEST, tmp_path)
     mesh = town(older=str(tmp_path), older_share=0.2)
     assert start_in_turn(mesh, mesh.boot_diskless, survivors=10) == []
 

@@ -20,7 +20,7 @@ from ddhcp.core.state.ledger_encoding import write_ledger
 from ddhcp.store import database
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.schema import APPLICATION_ID, MIGRATIONS
-from support.releases import extract
+from support.releases import LATEST, extract
 
 POOL = Pool(0x0A000100, 24, 32)
 WALL = 4_000_000_000.0
@@ -75,10 +75,10 @@ def test_the_terms_of_a_mesh_node_are_saved_and_deleted_with_its_row(path: Path)
 
 
 @pytest.mark.slow
-def test_version_0_7_reads_a_store_with_mesh_terms_and_a_ledger_with_revisions(path: Path) -> None:
+def test_the_latest_release_reads_a_store_with_mesh_terms_and_a_ledger_with_revisions(path: Path) -> None:
     node = replace(NODE, ledger=write_ledger(Ledger(b""), NODE.address, 0.0))
     restart(path, f.SavePeer(MESH_NODE), f.SaveNode(node))
-    source = extract("0.7.0", path.parent)
+    source = extract(LATEST, path.parent)
     subprocess.run([sys.executable, "-S", "-c", READ_AND_WRITE, path], cwd=source, check=True)
     assert [peer.name for peer in restart(path).peers] == ["renamed"]
 

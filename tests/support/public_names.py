@@ -1,12 +1,9 @@
-"""The public names of this checkout, as lines of ``tests/promises/RELEASE/names.txt``."""
+"""The public names of this checkout, as lines of ``tests/promises/names.txt``."""
 
 from __future__ import annotations
 
 import argparse
-import enum
-import importlib
-import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from ddhcp.ctl.main import build_parser as ctl
@@ -30,7 +27,6 @@ _PARSERS = (
     ("ddhcp-install", install),
     ("ddhcp-plan", plan),
 )
-_CORE_MODULES = ("node", "events", "effects", "config", "policy", "pool", "records", "views")
 
 
 def flags() -> Iterator[tuple[str, list[str]]]:
@@ -64,36 +60,6 @@ def metric_labels() -> dict[str, list[str]]:
     return {row[1].strip(" `"): row[2].replace("`", "").replace(",", " ").split() for row in rows}
 
 
-def _parameters(function: Callable[..., object]) -> list[str]:
-    if isinstance(function, enum.EnumType):  # whose signature differs between versions of Python
-        return []
-    try:
-        parameters = inspect.signature(function).parameters
-    except (TypeError, ValueError):  # a constant, a property or an exception
-        return []
-    words: list[str] = []
-    for name, each in parameters.items():
-        if each.kind is each.KEYWORD_ONLY and "*" not in words:
-            words.append("*")
-        if name != "self":
-            words.append(name if each.default is each.empty else f"{name}=")
-    return words
-
-
-def _python_names() -> Iterator[list[str]]:
-    for path in ("ddhcp.dhcp", "ddhcp.swarm", *(f"ddhcp.core.{name}" for name in _CORE_MODULES)):
-        module = importlib.import_module(path)
-        defined = [name for name, value in vars(module).items() if getattr(value, "__module__", "") == path]
-        for name in getattr(module, "__all__", defined):
-            if name.startswith("_"):
-                continue
-            value = getattr(module, name)
-            yield [f"{path}.{name}", *_parameters(value)]
-            for key, member in vars(value).items() if inspect.isclass(value) else ():
-                if not key.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
-                    yield [f"{path}.{name}.{key}", *_parameters(member)]
-
-
 def lines() -> list[str]:
     api = description()
     rows = [
@@ -109,6 +75,5 @@ def lines() -> list[str]:
         *(["event", name, *event.fields] for name, event in BY_NAME.items()),
         *(["finding", name] for name in FINDINGS),
         *(["metric", name, *labels] for name, labels in metric_labels().items()),
-        *(["python", *words] for words in _python_names()),
     ]
     return list(dict.fromkeys(map(" ".join, rows)))

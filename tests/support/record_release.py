@@ -1,4 +1,4 @@
-"""Record the public names and the stored files of this checkout in a new directory of ``tests/promises``.
+"""Record this checkout's public names in ``tests/promises``, and its stored files in a new directory there.
 
 As root: ``PYTHONPATH=tests unshare --net python -m support.record_release tests/promises/COMMIT``
 """
@@ -18,12 +18,6 @@ from support.hosts import TIMEOUT_S, Host
 from support.lived_in.daemons import LivedInSite
 from support.lived_in.network import newcomer
 from support.lived_in.programs import PROGRAMS, RealClient
-
-
-def record_names(target: Path) -> None:
-    """Write the lines that no earlier release has."""
-    known = {line for path in target.parent.glob("*/names.txt") for line in path.read_text().splitlines()}
-    (target / "names.txt").write_text("".join(f"{line}\n" for line in public_names.lines() if line not in known))
 
 
 def store_of(server: Host) -> Path:
@@ -87,7 +81,7 @@ def record_stores(site: LivedInSite, target: Path) -> None:
 
 def main(target: Path) -> None:
     target.mkdir()
-    record_names(target)
+    (target.parent / "names.txt").write_text("".join(f"{line}\n" for line in public_names.lines()))
     with tempfile.TemporaryDirectory() as scratch, contextlib.ExitStack() as resources:
         record_stores(LivedInSite(Path(scratch), resources), target)
 

@@ -23,17 +23,15 @@ COMMITS = {
     "0.11.0": "9d68fe54",
     "0.12.0": "7e7a12fc",
     "0.13.0": "057f641e",
+    "0.14.0": "6f751358",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
-OLDEST_PARTNER = "0.3.0"
-WITHOUT_FAILOVER = VERSIONS[: VERSIONS.index(OLDEST_PARTNER)]
-PARTNERS = VERSIONS[VERSIONS.index(OLDEST_PARTNER) :]
 ROOT = Path(__file__).resolve().parents[2]
 
 
 def promises(version: str) -> Path:
-    """Return the directory with a release's public names and stored files."""
+    """Return the directory with a release's stored files."""
     return ROOT / "tests/promises" / COMMITS[version]
 
 
