@@ -154,13 +154,9 @@ def _node_messages() -> Iterator[bytes]:
         yield codec.inquire([index])
         for command in (swarm.RENEWLEASE, swarm.LEASEACK, swarm.LEASENAK, swarm.RELEASE):
             yield codec.lease_message(command, address.to_bytes(4, "big"), 1, 300, chaddr)
-        record = swarm.LeaseRecord(address, 1, 60, 5, 60, chaddr, b"\1\1\2\3", b"host")
-        section = swarm.Section(index, 1, 1, (record,), True)
         for message in (
-            swarm.Hello(True, 0xFF, bytes(8), "flood"), swarm.HandoverMessage(index, 60, 0, 2, (record,)),
-            swarm.HandoverAck(index), swarm.LookupMessage(address, 1, chaddr, b"\1\1"),
+            swarm.Hello(True, 0xFF, bytes(8), "flood"), swarm.LookupMessage(address, 1, chaddr, b"\1\1"),
             swarm.Found(True, address, 1, chaddr, 60), swarm.Locate((swarm.WantedClient(1, chaddr, b"\1\1"),)),
-            swarm.Replicate((section,)), swarm.ReplicateAck((swarm.Progress(index, 1, 1),)),
             swarm.Redirect(address, 1, chaddr, bytes(16)), swarm.Surrender(address, 1, chaddr, b"\1\1"),
             swarm.SurrenderAck(address, 1, chaddr), swarm.Challenge(bytes(16), bytes(16), 0),
             swarm.Hearsay((swarm.HeardClaim(index, 60, node_id, bytes(16)),)),

@@ -23,13 +23,12 @@ ALL_CAPABILITIES = 0xFFFFFFFF
 
 
 class Known:
-    """The clients, transaction IDs and streams seen so far, which generated messages can refer to."""
+    """The clients and transaction IDs seen so far, which generated messages can refer to."""
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self.clients: list[tuple[bytes, bytes]] = [(bytes(16), b"\1\1")]  # chaddr, identity
         self.xids: list[int] = [0]
-        self.streams: list[tuple[int, int]] = [(0, 0)]
         self.incarnation = self.subnets_digest = bytes(8)  # of the fuzzed node
         self.sections: list[sync.BlockSection] = []  # from its SYNC messages
         self.segment_in = self.segment_out = 0  # the latest SYNC segment numbers to and from it
@@ -45,36 +44,6 @@ class Known:
     def xid(self, source: Source) -> int:
         """Draw a known or arbitrary transaction ID."""
         return self.xids[-1 - source.below(len(self.xids))] if source.flag() else source.number(4)
-
-
-def _record(s: Source, k: Known) -> swarm.LeaseRecord:
-    chaddr, identity = s.pick(k.clients)
-    return swarm.LeaseRecord(
-        k.address(s), s.below(6), s.pick(TIMES_S), s.pick(TIMES_S), s.pick(TIMES_S), chaddr,
-        identity if s.flag() else s.some() or b"\0", s.some(),
-    )  # fmt: skip
-
-
-def _records(s: Source, k: Known) -> tuple[swarm.LeaseRecord, ...]:
-    return tuple(_record(s, k) for _ in range(s.below(4)))
-
-
-def _stream(s: Source, k: Known) -> tuple[int, int]:
-    """Draw a known or arbitrary replication stream ID and sequence number."""
-    return s.pick(k.streams[-200:]) if s.flag() else (s.number(4), s.number(1))
-
-
-def _replicate(s: Source, k: Known) -> swarm.Replicate:
-    return swarm.Replicate(
-        tuple(
-            swarm.Section(k.index(s), *_stream(s, k), _records(s, k), s.flag(), s.flag(), s.flag())
-            for _ in range(s.below(3))
-        )
-    )
-
-
-def _handover(s: Source, k: Known) -> swarm.HandoverMessage:
-    return swarm.HandoverMessage(k.index(s), s.pick(TIMES_S), s.below(2), 1 + s.below(3), _records(s, k), s.flag())
 
 
 def _hearsay(s: Source, k: Known) -> swarm.Hearsay:
@@ -164,19 +133,12 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
         ALL_CAPABILITIES if s.flag() else s.number(4),
         _incarnation(s),
         "fuzz",
-        plan=s.fixed(8) if s.flag() else b"",
         blocks=tuple(s.number(1) for _ in range(s.number(1) % 4)),
         subnets=k.subnets_digest if s.flag() else b"",
     ),
-    _handover,
-    lambda s, k: swarm.HandoverAck(k.index(s)),
     lambda s, k: swarm.LookupMessage(k.address(s), k.xid(s), *s.pick(k.clients)),
     lambda s, k: swarm.Found(s.flag(), k.address(s), k.xid(s), s.pick(k.clients)[0], s.pick(TIMES_S)),
     _locate,
-    _replicate,
-    lambda s, k: swarm.ReplicateAck(
-        tuple(swarm.Progress(k.index(s), *_stream(s, k), s.flag(), s.flag()) for _ in range(s.below(4)))
-    ),
     lambda s, k: swarm.Redirect(k.address(s), k.xid(s), s.pick(k.clients)[0], s.pick(PEER_ADDRESSES)),
     lambda s, k: swarm.Surrender(k.address(s), k.xid(s), *s.pick(k.clients), s.flag()),
     lambda s, k: swarm.SurrenderAck(k.address(s), k.xid(s), s.pick(k.clients)[0]),
@@ -190,7 +152,7 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
         tuple(identity.RosterBeacon(s.pick(NODES), s.below(6), s.below(4)) for _ in range(s.below(2))),
     ),
     lambda s, k: identity.CloneCheck(s.pick(NODES), _incarnation(s), k.incarnation, s.edge(4), s.pick(NODES), s.flag()),
-    lambda s, k: swarm.Hello(False, ALL_CAPABILITIES, _incarnation(s), "fuzz", is_leaving=True, resigns=s.flag()),
+    lambda s, k: swarm.Hello(False, ALL_CAPABILITIES, _incarnation(s), "fuzz", is_leaving=True, hands_over=s.flag()),
     lambda s, k: swarm.NamedRenewal(
         k.address(s), k.xid(s), s.pick(k.clients)[0], s.pick(TIMES_S), s.below(17) - 1, s.fixed(s.below(8))
     ),
@@ -259,8 +221,6 @@ def learn(known: Known, data: bytes) -> None:
         known.xids.append(value.xid)
     elif isinstance(value, swarm.Locate):
         known.xids += [client.xid for client in value.clients]
-    elif isinstance(value, swarm.Replicate):
-        known.streams += [(section.stream, section.sequence) for section in value.sections]
     elif isinstance(value, swarm.Hello):
         known.incarnation, known.subnets_digest = value.incarnation, value.subnets or known.subnets_digest
     elif isinstance(value, sync.Sync):

@@ -10,6 +10,7 @@ from ddhcp.core import events as e
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import ExtensionMessage, Hello, Key, KeyRing, SwarmCodec
+from ddhcp.swarm.constants import CAPABILITIES
 from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
@@ -22,7 +23,6 @@ SERVER_ID = 0x0A000001
 KEYLESS_PEER = b"\xfe\x80" + bytes(13) + b"\x99"
 KEYLESS_ID = b"\xff" * 8  # greater than any other: it would win a dispute
 CODEC = SwarmCodec(KEYLESS_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
-ALL_CAPABILITIES = 0xFFFF
 
 
 def chaddr(number: int) -> bytes:
@@ -116,7 +116,7 @@ class KeyedPair:
         self.address, self.others_address = lease(self.swarm, 0, 1), lease(self.swarm, 1, 2)
         self.block, self.others_block = own_block(self.swarm, 0), own_block(self.swarm, 1)
         self.swarm.run_for(5)
-        self.receive(Hello(True, ALL_CAPABILITIES, b"stranger"), is_multicast=True)
+        self.receive(Hello(True, CAPABILITIES, b"stranger"), is_multicast=True)
 
     @property
     def free_address(self) -> int:

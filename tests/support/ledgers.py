@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 
 import pytest
-from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core.config import NodeConfig
 from ddhcp.core.identity.peer import Peer
@@ -17,14 +16,13 @@ from ddhcp.core.state.replica_sets import ACTIVE, ReplicaSet
 from ddhcp.core.state.terms import DEFAULT, LEAD, LONGEST, Terms
 from ddhcp.core.wiring import Components
 from ddhcp.swarm import ServedLink
-from ddhcp.swarm.constants import CAN_LEDGER
+from ddhcp.swarm.constants import CAPABILITIES
 
 A, B, C = (letter * 16 for letter in (b"a", b"b", b"c"))
 HOME = 0x0A000000
 BLOCK = 1
 ADDRESS = HOME + 40  # in that block
 NOW = 10000.0
-VERSION_06 = CAPABILITIES & ~CAN_LEDGER
 
 # All terms differ, so that the end of a hold shows which one it follows.
 OWN_LEASE_S = 1000

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.membership.failure_detection import BEACON
 from ddhcp.core.policy import Policy
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.dhcp import Message
@@ -105,7 +106,8 @@ class Segment(InVirtualTime):
     def feed(self, event: e.Event) -> list[f.Effect]:
         effects = self.node.handle(event, self.now)
         self.effects += effects
-        self.replies += [Reply(Message.decode(x.payload), x) for x in effects if isinstance(x, f.SendDhcp)]
+        sent = [x for x in effects if isinstance(x, f.SendDhcp) and not x.payload.startswith(BEACON)]
+        self.replies += [Reply(Message.decode(x.payload), x) for x in sent]
         for asked in [x for x in effects if isinstance(x, f.ProbeAddress)]:
             user = self.answers_for(asked.address)
             if user is not None:

@@ -37,7 +37,7 @@ from ddhcp.swarm import (
 SHARED = (
     UpdateClaim((Claim(1, 60), Claim(2, 0))),
     Inquire((1, 2)),
-    Hello(True, 1, bytes(8), "x", plan=bytes(8)),
+    Hello(True, 1, bytes(8), "x", subnets=bytes(8)),
     Hello(False, 64, bytes(8), "x", blocks=(0, 7, 0xFFFFFFFF)),
     Hello(False, 64, bytes(8), "x", is_leaving=True, owns_nothing=True),
     Hello(True, 64, bytes(8), "x", blocks=(7,), are_owned=True),

@@ -12,27 +12,19 @@ from hypothesis import strategies as st
 from ddhcp import swarm
 from ddhcp.swarm import DecodeError, Extension, ExtensionMessage, read_extension, write_extension
 
-u8, u16, u32 = st.integers(0, 0xFF), st.integers(0, 0xFFFF), st.integers(0, 0xFFFFFFFF)
+u8, u32 = st.integers(0, 0xFF), st.integers(0, 0xFFFFFFFF)
 bool_ = st.booleans()
 chaddrs = st.binary(min_size=16, max_size=16)
 identities = st.binary(min_size=1, max_size=256)
-leases = st.builds(swarm.LeaseRecord, u32, u8, u32, u32, u32, chaddrs, identities, st.binary(max_size=255))
-some_leases = st.lists(leases, max_size=4).map(tuple)
-sections = st.builds(swarm.Section, u32, u32, u32, some_leases, bool_, bool_, bool_)
-progress = st.builds(swarm.Progress, u32, u32, u32, bool_, bool_)
 clients = st.builds(swarm.WantedClient, u32, chaddrs, identities)
 software = st.text(st.characters(min_codepoint=32, max_codepoint=126), max_size=64)
 eight, sixteen = st.binary(min_size=8, max_size=8), chaddrs
 
 messages: st.SearchStrategy[ExtensionMessage] = st.one_of(
-    st.builds(swarm.Hello, bool_, u32, eight, software, u8, u8, st.just(b"") | eight),
-    st.builds(swarm.HandoverMessage, u32, u16, st.integers(0, 5), st.integers(6, 255), some_leases, bool_),
-    st.builds(swarm.HandoverAck, u32),
+    st.builds(swarm.Hello, bool_, u32, eight, software, u8, u8, subnets=st.just(b"") | eight),
     st.builds(swarm.LookupMessage, u32, u32, chaddrs, identities),
     st.builds(swarm.Found, bool_, u32, u32, chaddrs, u32),
     st.builds(swarm.Locate, st.lists(clients, max_size=4).map(tuple)),
-    st.builds(swarm.Replicate, st.lists(sections, max_size=3).map(tuple)),
-    st.builds(swarm.ReplicateAck, st.lists(progress, max_size=4).map(tuple)),
     st.builds(swarm.Redirect, u32, u32, chaddrs, sixteen),
     st.builds(swarm.Surrender, u32, u32, chaddrs, identities, bool_),
     st.builds(swarm.NamedRenewal, u32, u32, chaddrs, u32, st.integers(-1, 255), st.binary(max_size=255)),
@@ -70,16 +62,6 @@ def test_fields_of_a_later_version_are_skipped(message: ExtensionMessage, unknow
     assert read_extension(Extension(command, count + len(unknown), payload + tail)) == message
 
 
-@given(leases, st.binary(max_size=30))
-def test_unknown_trailing_bytes_in_a_lease_record_are_skipped(lease: swarm.LeaseRecord, added: bytes) -> None:
-    message = swarm.HandoverMessage(7, 600, 0, 1, (lease,))
-    command, count, payload = write_extension(message)
-    size_at = len(payload) - swarm.record_size(lease) + 1
-    (size,) = struct.unpack_from("!H", payload, size_at)
-    longer = payload[:size_at] + struct.pack("!H", size + len(added)) + payload[size_at + 2 :] + added
-    assert read_extension(Extension(command, count, longer)) == message
-
-
 @given(messages)
 def test_a_message_that_needs_a_later_version_is_refused(message: ExtensionMessage) -> None:
     command, count, payload = write_extension(message)
@@ -103,17 +85,6 @@ def test_any_corruption_of_a_message_is_read_or_refused(message: ExtensionMessag
     }  # fmt: skip
 
 
-@given(leases)
-def test_record_size_matches_the_encoding(lease: swarm.LeaseRecord) -> None:
-    empty = write_extension(swarm.HandoverMessage(7, 600, 0, 1, ()))[2]
-    assert len(write_extension(swarm.HandoverMessage(7, 600, 0, 1, (lease,)))[2]) == len(empty) + swarm.record_size(
-        lease
-    )
-    without = write_extension(swarm.Replicate(()))[2]
-    section = write_extension(swarm.Replicate((swarm.Section(1, 2, 3, (lease,)),)))[2]
-    assert len(section) == len(without) + swarm.SECTION_OVERHEAD + swarm.record_size(lease)
-
-
 @given(clients)
 def test_client_size_matches_the_encoding(client: swarm.WantedClient) -> None:
     empty = write_extension(swarm.Locate(()))[2]
@@ -121,11 +92,9 @@ def test_client_size_matches_the_encoding(client: swarm.WantedClient) -> None:
 
 
 def test_a_hello_byte_by_byte() -> None:
-    hello = swarm.Hello(True, swarm.CAN_HANDOVER | swarm.CAN_LOOKUP, b"incarnat", "ddhcp 1")
+    hello = swarm.Hello(True, 3, b"incarnat", "ddhcp 1")
     payload = b"\x01\x01" + b"\x01\x01" + b"\0\0\0\x03" + b"incarnat" + b"\x01\0\x07" + b"ddhcp 1"
     assert write_extension(hello) == (32, 1, payload)
-    with_plan = replace(hello, plan=b"its plan")
-    assert write_extension(with_plan) == (32, 2, payload + b"\x08\0\x08" + b"its plan")
     with_blocks = replace(hello, blocks=(1, 0x10000))
     assert write_extension(with_blocks) == (32, 2, payload + b"\x09\0\x08" + b"\0\0\0\x01\0\x01\0\0")
     adopted = replace(with_blocks, are_owned=True)
@@ -143,28 +112,9 @@ def test_a_hello_with_a_truncated_block_index_is_rejected() -> None:
         read_extension(Extension(command, count, torn))
 
 
-def test_a_short_address_plan_digest_is_rejected() -> None:
-    command, count, payload = write_extension(swarm.Hello(True, 0, bytes(8), plan=b"short"))
-    with pytest.raises(swarm.DecodeError, match="extension-malformed"):
-        read_extension(Extension(command, count, payload))
-
-
 def test_peer_text_is_made_printable() -> None:
     command, count, payload = write_extension(swarm.Hello(False, 0, bytes(8), "ddhcp"))
     evil = payload.replace(b"ddhcp", b"\x1b[2J\xff")
     message = read_extension(Extension(command, count, evil))
     assert isinstance(message, swarm.Hello)
     assert message.software == "?[2J?"
-
-
-@pytest.mark.parametrize(
-    "lease",
-    [
-        swarm.LeaseRecord(1, 1, 1, 0, 0, bytes(16), b""),
-        swarm.LeaseRecord(1, 1, 1, 0, 0, bytes(16), bytes(257)),
-        swarm.LeaseRecord(1, 1, 1, 0, 0, bytes(16), b"x", bytes(256)),
-    ],
-)
-def test_a_lease_that_does_not_fit_is_not_written(lease: swarm.LeaseRecord) -> None:
-    with pytest.raises(ValueError, match="message"):
-        write_extension(swarm.HandoverMessage(7, 600, 0, 1, (lease,)))

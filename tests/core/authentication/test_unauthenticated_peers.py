@@ -12,7 +12,6 @@ from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import (
-    LEASE_LEASED,
     LEASEACK,
     LEASENAK,
     RELEASE,
@@ -20,21 +19,14 @@ from ddhcp.swarm import (
     Challenge,
     ExtensionMessage,
     Found,
-    HandoverAck,
-    HandoverMessage,
     HeardClaim,
     Hearsay,
     Hello,
-    LeaseRecord,
     Locate,
     LookupMessage,
     Memo,
     NamedRenewal,
-    Progress,
     Redirect,
-    Replicate,
-    ReplicateAck,
-    Section,
     ServedLink,
     Subnets,
     Surrender,
@@ -42,10 +34,10 @@ from ddhcp.swarm import (
     SwarmCodec,
     WantedClient,
 )
+from ddhcp.swarm.constants import CAPABILITIES
 from ddhcp.swarm.identity import IS_RETIRED, CloneCheck, Roster, RosterEntry
 from ddhcp.swarm.sync import NOT_LOST, AddressRecord, BlockSection, Sync
 from support.keyed_swarm import (
-    ALL_CAPABILITIES,
     CODEC,
     KEYLESS_ID,
     KEYLESS_PEER,
@@ -64,12 +56,6 @@ from support.keyed_swarm import (
 )
 from support.virtual_lan import LEASE_S, VirtualLan
 from support.virtual_swarm import VirtualSwarm
-
-OLD_LEASE = LEASE_LEASED, 300, 4_000_000, 600  # state, remaining time, age, retention time
-
-
-def foreign_lease(address: int) -> LeaseRecord:
-    return LeaseRecord(address, *OLD_LEASE, chaddr(9), b"\x01" + chaddr(9)[:6])
 
 
 def forged_sync(pair: KeyedPair, address: int) -> Sync:
@@ -91,26 +77,16 @@ CASES: dict[str, Callable[[KeyedPair], ExtensionMessage | bytes]] = {
     "RENEWLEASE of a free one": lambda w: lease_message(RENEWLEASE, w.free_address, 9),
     "LEASEACK": lambda w: lease_message(LEASEACK, w.address, 9),
     "LEASENAK": lambda w: lease_message(LEASENAK, w.address, 1),
-    "Hello": lambda w: Hello(True, ALL_CAPABILITIES, b"stranger", blocks=(w.block, w.others_block)),
-    "Hello owned": lambda w: Hello(True, ALL_CAPABILITIES, b"stranger", blocks=(w.block,), are_owned=True),
+    "Hello": lambda w: Hello(True, CAPABILITIES, b"stranger", blocks=(w.block, w.others_block)),
+    "Hello owned": lambda w: Hello(True, CAPABILITIES, b"stranger", blocks=(w.block,), are_owned=True),
     "Hello serving": lambda w: Hello(
-        True, ALL_CAPABILITIES, b"stranger", served=(ServedLink(w.free_address, 20, bytes(8)),)
+        True, CAPABILITIES, b"stranger", served=(ServedLink(w.free_address, 20, bytes(8)),)
     ),
-    "HandoverMessage": lambda w: HandoverMessage(w.block, 600, 0, 1, (foreign_lease(w.address),), is_gift=False),
-    "HandoverMessage new": lambda w: HandoverMessage(
-        w.block, 600, 0, 1, (foreign_lease(w.free_address),), is_gift=False
-    ),
-    "HandoverMessage gift": lambda w: HandoverMessage(w.block, 600, 0, 1, (foreign_lease(w.address),)),
-    "HandoverMessage of another's": lambda w: HandoverMessage(w.others_block, 600, 0, 1, ()),
-    "HandoverAck": lambda w: HandoverAck(w.block),
     "LookupMessage": lambda w: LookupMessage(w.address, 7, chaddr(9), b"\x01" + chaddr(9)[:6]),
     "LookupMessage note": lambda w: LookupMessage(w.address, 7, chaddr(9), b"\x01" + chaddr(9)[:6], is_note=True),
     "Found": lambda w: Found(True, w.free_address, 7, chaddr(9), 600),
     "Locate wants any": lambda w: Locate((WantedClient(7, chaddr(9), b"\x01" + chaddr(9)[:6]),), wants_any=True),
     "Locate by multicast": lambda w: Locate((WantedClient(7, chaddr(1), b"\x01" + chaddr(1)[:6]),)),
-    "Replicate": lambda w: Replicate((Section(w.block, 1, 1, (foreign_lease(w.address),), is_reset=True),)),
-    "Replicate of another's": lambda w: Replicate((Section(w.others_block, 1, 1, (), is_reset=True),)),
-    "ReplicateAck": lambda w: ReplicateAck((Progress(w.block, 1, 1, is_refused=True),)),
     "Redirect": lambda w: Redirect(w.address, 7, chaddr(1), KEYLESS_PEER),
     "Surrender": lambda w: Surrender(w.address, 7, chaddr(1), b"\x01" + chaddr(1)[:6]),
     "Surrender declined": lambda w: Surrender(w.address, 7, chaddr(1), b"\x01" + chaddr(1)[:6], is_declined=True),

@@ -1,7 +1,5 @@
 """DHCPv6 clients keep address and prefix through outages, moves and edits, by the rules of DHCPv4."""
 
-import logging
-import random
 from dataclasses import replace
 from itertools import pairwise
 
@@ -10,12 +8,9 @@ import pytest
 from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S
 from ddhcp.core.policy import Policy, PrefixPool, Profile, Reservation, Subnet6
-from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.dhcp6 import Message, Relay
 from ddhcp.dhcp6 import constants as c
 from ddhcp.sim.disk import Disk
-from ddhcp.sim.older_releases import older_release
-from support import releases
 from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, prefix, valid, withdrawn
 from support.virtual_lan import LEASE_S, mac
 
@@ -347,24 +342,6 @@ def test_ipv6_comes_and_goes_without_disturbing_ipv4():
     assert client.rebind() == held
     lan.feed(0, e.ClientLink6Down("client0"))
     assert client.rebind() == held
-
-
-@pytest.mark.slow
-def test_a_partner_of_release_0_3_keeps_replicating_ipv4(tmp_path):
-    releases.extract("0.3.0", tmp_path)
-    lan = Lan6(1)
-    lan.add(older_release(str(tmp_path)).node(lan.nodes[0].config, random.Random(1)))
-    lan.nodes[1].check_invariants = lambda: None
-    lan._boot(1)
-    lan.run_for(30)
-    held, clients = booted(lan, 40), lan.arrive(20, at=0)
-    assert {(len(client.held), client.valid_s) for client in held} == {(2, LEASE_S)}
-    lan.run_for(LEASE_S / 2)
-    assert {client: client.renew() for client in held} == held
-    assert not [log.event for _, log in lan.logs if log.level >= logging.WARNING]
-    assert max(lan.disks[1].leases) < FIRST_SLOT
-    lan.kill(0)
-    assert lan.renew(clients) == {LEASE_S}
 
 
 def with_pool(network, pool, length):

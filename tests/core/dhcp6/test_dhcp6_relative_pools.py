@@ -4,16 +4,13 @@ import math
 from dataclasses import replace
 
 import pytest
-from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import events as e
 from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
 from ddhcp.core.ipv6.slots import slot_of
-from ddhcp.core.membership import discovery
 from ddhcp.core.policy import PrefixPool, Profile
 from ddhcp.dhcp6 import Ia, IaLease
 from ddhcp.dhcp6 import constants as c
-from ddhcp.swarm.constants import CAN_HALVE
 from support.dhcp6 import FOLLOWED, NA, PD, FollowingLan, address, prefix, withdrawn
 
 OLD, NEW, LOCAL = "2001:db8:1::", "2001:db8:2:a01::", "fd00:1::"
@@ -181,23 +178,6 @@ def test_a_replacement_that_is_left_alone_takes_nothing_of_its_predecessors_half
         lan.start(2)
         lan.run_for(120)
     assert len(distinct(routers + fill(lan, 2) + unheard)) >= len(unheard) > 0
-
-
-@pytest.mark.first_case_quick
-@pytest.mark.parametrize("site", [2, 3, 7])
-@pytest.mark.interpreted
-def test_a_pool_that_falls_to_a_dead_partner_of_an_older_release_waits_for_the_takeover(site, monkeypatch):
-    """Beyond a partition, that server would delegate the same prefixes."""
-    monkeypatch.setattr(discovery, "CAPABILITIES", CAPABILITIES & ~CAN_HALVE)
-    lan = lan_with(2, WHOLE)
-    router = lan.client(kinds=[PD])
-    old = router.boot()
-    lan.kill(1)
-    lan.set_prefixes({f"2001:db8:{site}::": FOREVER})
-    assert (router.rebind(), withdrawn(router.reply)) == ([], old)
-    lan.declare_down(1, at=0)
-    lan.run_for(lan.nodes[0].config.lead_time_s + 120)
-    assert router.boot()[0].startswith(f"2001:db8:{site}:")
 
 
 @pytest.mark.slow

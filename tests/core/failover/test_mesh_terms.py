@@ -9,7 +9,6 @@ from ddhcp.core.membership.subnet_exchange import FEW_PEERS
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
 from ddhcp.core.state.blocks import MAX_TIMEOUT_S, ZERO_ID
-from ddhcp.swarm.constants import CAN_ECONOMISE
 from support.mesh_edits import SHORT_S, SIZE, fill, lived_in, reload, renew, restart, restart_cleanly, timer_s
 from support.virtual_mesh import MESH, VirtualMesh
 
@@ -142,18 +141,6 @@ def test_a_store_without_terms_remembers_a_missing_node_for_as_long_as_before():
     restart(mesh, [1])
     rewritten = mesh.disks[1].peers[row.address]
     assert (rewritten.known_until, rewritten.terms) == (row.known_until, row.terms)
-
-
-@pytest.mark.slow
-def test_a_dead_node_of_version_07_may_have_used_a_raised_lease_time():
-    mesh = lived_in()
-    mesh.stopped.add(0)
-    for disk in mesh.disks[1:]:
-        row = disk.peers[mesh.addresses[0]]
-        disk.peers[row.address] = replace(row, capabilities=row.capabilities & ~CAN_ECONOMISE)
-    restart(mesh, lease_time_s=WEEK_S)
-    outwait(mesh)
-    assert fill(mesh) <= SIZE - 8
 
 
 @pytest.mark.slow

@@ -17,7 +17,6 @@ from support.ledgers import (
     NOW,
     OWN_LEASE_S,
     TERMS,
-    VERSION_06,
     A,
     B,
     C,
@@ -91,10 +90,8 @@ def test_the_verdict_on_a_server_that_is_declared_down(absence, fields, loss):
 
 def add_third_server(node, lost, server, fate):
     peer = partner(node, server, is_unreachable=fate in ("silent", "unlisted", "down-before", "down-after"))
-    if fate == "older":
-        peer.capabilities = VERSION_06
     row = partner_row(node, server)
-    if fate not in ("joined", "unlisted", "older", "new-disk"):
+    if fate not in ("joined", "unlisted", "new-disk"):
         lost.witnesses.add(row.identifier)
     if fate in ("new-disk", "refilled"):
         lost.witnesses.add(lost_store(node, server, COVERED).identifier)
@@ -108,14 +105,12 @@ def add_third_server(node, lost, server, fate):
     [
         (1, "running", True),
         (1, "joined", True),
-        (1, "older", True),
         (1, "refilled", True),
         (1, "silent running", False),
         (1, "unlisted", False),
         (1, "new-disk", False),
         (2, "silent", False),
         (2, "silent running", True),
-        (2, "silent older", True),
         (2, "silent joined", False),
         (2, "down-before", True),
         (2, "down-after", False),
@@ -412,7 +407,6 @@ def test_new_terms_are_used_once_all_partners_but_the_retired_have_stored_them()
         ({}, {"has_handed_over": True}, True),
         ({"has_stopped": True}, {"name": "attic"}, True),
         ({"has_stopped": True}, {"gone_at": NOW}, False),
-        ({"has_stopped": True, "is_stand_in": True}, {"capabilities": VERSION_06}, False),
     ],
 )
 def test_a_row_follows_its_partner(known, peer, has_stopped):
@@ -444,24 +438,12 @@ def test_a_server_that_is_heard_but_is_no_partner_counts_only_once_it_is_lost():
     assert node.losses.unmet() == [row]
 
 
-def test_an_older_partner_has_the_highest_terms_that_were_seen_until_its_loss():
-    node = tables()
-    peer = partner(node, A, capabilities=VERSION_06)
-    review(node)
-    node.times.assumed.include(Terms({LONGEST: 5000}), NOW)
-    assert review(node)
-    node.losses.on_down(peer, NOW, NOW)
-    node.times.assumed.include(Terms({LONGEST: 9000}), NOW)
-    assert not review(node)
-    assert node.ledger.leases_end_at == end(NOW, 5000)
-
-
 @pytest.mark.parametrize("serves", [False, True])
-@pytest.mark.parametrize(("is_stand_in", "seconds"), [(True, TERMS), (False, {})])
-def test_a_lost_server_whose_terms_nobody_knew_gets_them_once_this_node_serves(is_stand_in, seconds, serves):
+@pytest.mark.parametrize("seconds", [TERMS, {}])
+def test_a_lost_server_whose_terms_nobody_knew_gets_them_once_this_node_serves(seconds, serves):
     node = tables(serves=serves)
-    partner(node, A, capabilities=VERSION_06)
-    row = partner_row(node, A, loss=COVERED, is_stand_in=is_stand_in, seconds=seconds)
+    partner(node, A)
+    row = partner_row(node, A, loss=COVERED, is_stand_in=True, seconds=seconds)
     node.times.assumed.include(Terms({LONGEST: 9000}), NOW)
     review(node)
     assert (row.terms.longest_s(LONGEST, NOW) == 9000) == serves
@@ -527,17 +509,6 @@ def test_a_restart_keeps_the_ledger_and_puts_no_loss_into_the_future(now, lost_a
     node.losses.restore(stored, now)
     assert node.losses.ends_at(A) == end(lost_at, LEAD_S)
     assert (node.ledger.agreed, node.ledger.reserved_at) == ({LONGEST: 60}, {ADDRESS: lost_at})
-
-
-def test_an_upgraded_partner_takes_the_row_that_the_others_have_written():
-    node = tables()
-    partner(node, A, capabilities=VERSION_06)
-    review(node)
-    upgraded = tables(serves=False)
-    upgraded.losses.restore(StoredNode(A, bytes(8), 1, has_partner=True), NOW)
-    assert upgraded.ledger.own.identifier == node.ledger.present(A).identifier
-    assert upgraded.ledger.is_unsaved
-    assert upgraded.ledger.needs_review
 
 
 @pytest.mark.parametrize(

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import events as e
-from ddhcp.core.membership import discovery
 from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
-from ddhcp.swarm.constants import CAN_STAND_BY
 from support.virtual_lan import VirtualLan
 
 VLAN, SIZE = 0x0A050000, 100
@@ -63,17 +60,4 @@ def test_the_active_router_can_use_the_whole_range(active):
 def test_a_server_that_is_not_the_router_keeps_the_addresses_of_its_own_vlan():
     lan = Routers(0, VLAN + 2)
     assert len(lan.arrive(70, at=0)) == 70
-    assert lan.free_at(1) == 0
-
-
-@pytest.mark.interpreted
-def test_an_older_partner_gets_no_addresses_that_it_would_send_back(monkeypatch):
-    monkeypatch.setattr(discovery, "CAPABILITIES", CAPABILITIES & ~CAN_STAND_BY)
-    monkeypatch.setattr(discovery, "WANTS_STANDBY", 0)
-    lan = Routers(0)
-    assert len(lan.arrive(70, at=0)) == 70
-    lan.run_for(60)
-    before = lan.nodes[0].statistics()["direct.send_pkg"]
-    lan.run_for(60)
-    assert lan.nodes[0].statistics()["direct.send_pkg"] - before < 10
     assert lan.free_at(1) == 0

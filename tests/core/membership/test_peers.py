@@ -11,7 +11,7 @@ from ddhcp.core import events as e
 from ddhcp.core.identity.peer import HELLO_ATTEMPTS, MAX_PEERS
 from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S, UNICAST_BURST
 from ddhcp.core.state.peers import KNOWN_FOR_S, RESCAN_S, Peers
-from ddhcp.swarm import RENEWLEASE, Extension, Hello, ReplicateAck, SwarmCodec, read_extension
+from ddhcp.swarm import RENEWLEASE, Extension, Hello, Memo, SwarmCodec, read_extension
 from ddhcp.swarm.identity import is_enveloped
 from support.swarm_helpers import CONFIG, PEER, POOL, claimed
 from support.virtual_swarm import VirtualSwarm
@@ -197,7 +197,7 @@ def test_an_extension_message_from_a_presumed_classic_peer_triggers_a_hello() ->
     """A presumed classic peer raises the announcement rate."""
     swarm = settled()
     hello_times(swarm, 3600)
-    extension = CODEC.write(ReplicateAck(()))
+    extension = CODEC.write(Memo(b"\1"))
     assert triggers_hello(swarm, extension)
     assert not triggers_hello(swarm, extension), "HELLOs are rate limited"
     swarm.run_for(60)

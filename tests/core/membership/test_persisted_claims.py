@@ -10,7 +10,8 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.records import StoredBlock, StoredClaim
-from ddhcp.swarm import CAN_CONSENT, Extension, Hello, SwarmCodec, decode, read_extension
+from ddhcp.swarm import Extension, Hello, SwarmCodec, decode, read_extension
+from ddhcp.swarm.constants import CAPABILITIES
 from support.swarm_helpers import PEER, claim_of, receive_from_peer
 from support.virtual_swarm import VirtualSwarm
 
@@ -169,12 +170,12 @@ def test_an_adopted_block_stays_on_hold_after_a_restart() -> None:
 
 def test_a_stored_claim_that_the_owner_no_longer_announces_stops_blocking_consent() -> None:
     """The release was lost, but the owner has announced only other blocks for several refresh intervals."""
-    node = node_at(0.0, StoredClaim(7, OWNER_ID, PEER, 1400.0))
+    node = node_at(0.0, StoredClaim(20, OWNER_ID, PEER, 1400.0))  # this node is an arbiter of that block
     codec = SwarmCodec(OWNER_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
     stranger = SwarmCodec(b"\x03" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
     greeting, asked = (
-        Hello(False, CAN_CONSENT, bytes(8), "ddhcp"),
-        Hello(True, CAN_CONSENT, bytes(8), "ddhcp", blocks=(7,)),
+        Hello(False, CAPABILITIES, bytes(8), "ddhcp"),
+        Hello(True, CAPABILITIES, bytes(8), "ddhcp", blocks=(20,)),
     )
     node.handle(e.SwarmReceived(codec.write(greeting), PEER, False), 1.0)
     answers = []
@@ -185,4 +186,4 @@ def test_a_stored_claim_that_the_owner_no_longer_announces_stops_blocking_consen
         hellos = [read_extension(x) for x in told if isinstance(x, Extension)]
         answers.append([hello.blocks for hello in hellos if isinstance(hello, Hello)])
     assert answers[0] == [()], "the announcement may have been lost"
-    assert answers[-1] == [(7,)], "consent"
+    assert answers[-1] == [(20,)], "consent"

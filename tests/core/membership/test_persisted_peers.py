@@ -13,7 +13,8 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.persisted_peers import MAX_ROWS
 from ddhcp.core.records import StoredClaim, StoredPeer
-from ddhcp.swarm import CAN_CONSENT, CAN_HEARSAY, Extension, HeardClaim, Hearsay, Hello, SwarmCodec, read_extension
+from ddhcp.swarm import Extension, HeardClaim, Hearsay, Hello, SwarmCodec, read_extension
+from ddhcp.swarm.constants import CAPABILITIES
 from support.claims import owned
 from support.virtual_swarm import VirtualSwarm
 
@@ -29,7 +30,7 @@ OWN = b"\xfe\x80" + bytes(13) + b"\x01"
 
 
 def hello(*, is_leaving: bool = False, source: bytes = OTHER) -> e.SwarmReceived:
-    message = Hello(False, CAN_CONSENT, bytes(8), "ddhcp", is_leaving=is_leaving)
+    message = Hello(False, CAPABILITIES, bytes(8), "ddhcp", is_leaving=is_leaving)
     codec = SwarmCodec(OTHER_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
     return e.SwarmReceived(codec.write(message), source, True)
 
@@ -227,7 +228,7 @@ def test_relayed_claims_of_other_blocks_do_not_keep_an_empty_block_closed() -> N
     node.handle(hello(), 1.0)
     node.handle(e.SwarmReceived(codec.update_claim([(2, 60)]), OTHER, True), 2.0)
     run(node, 500.0)
-    node.handle(e.SwarmReceived(codec.write(Hello(False, CAN_HEARSAY, bytes(8))), ANOTHER, False), 500.0)
+    node.handle(e.SwarmReceived(codec.write(Hello(False, CAPABILITIES, bytes(8))), ANOTHER, False), 500.0)
     told = Hearsay((HeardClaim(3, 900, OTHER_ID, OTHER),))
     node.handle(e.SwarmReceived(codec.write(told), ANOTHER, False), 500.0)
     run(node, 2.0 + CLAIM_LIFETIME_S + 1)
@@ -245,7 +246,7 @@ def test_a_stored_claim_is_relayed_only_for_its_announced_lifetime() -> None:
 
     def told(now: float) -> list[HeardClaim]:
         run(node, now)
-        greeting = codec.write(Hello(False, CAN_HEARSAY, bytes(8), "ddhcp"))
+        greeting = codec.write(Hello(False, CAPABILITIES, bytes(8), "ddhcp"))
         node.handle(e.SwarmReceived(greeting, ANOTHER, True), now)
         found: list[HeardClaim] = []
         for effect in node.handle(e.SwarmReceived(codec.inquire(()), ANOTHER, True), now):

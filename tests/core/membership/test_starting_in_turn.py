@@ -5,21 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.membership.claim_sync import MANY_REQUESTERS, REQUESTS_PER_ROUND, START_S, TOGETHER_S
 from ddhcp.core.state.peers import RESCAN_S
 from ddhcp.swarm import HeardClaim, Hello, SwarmCodec
-from ddhcp.swarm.constants import CAN_ASK_ALONE
+from ddhcp.swarm.constants import CAPABILITIES
 from support.keyed_swarm import RING
 from support.virtual_mesh import MESH, VirtualMesh
 
 POOL = Pool(MESH.pool.prefix, 19, 4)
 PEERS = 36
 A_THIRD = PEERS // 3
-OLDER = CAPABILITIES & ~CAN_ASK_ALONE
 
 
 class Town:
@@ -39,8 +37,8 @@ class Town:
         dispatcher._on_message(encode(codec), address_of(number), is_multicast, 0.0, self.mesh.now)
         self.mesh.feed(0, e.Wake())
 
-    def hello(self, number, run=b"first---", capabilities=CAPABILITIES, *, asks=False):
-        self.receive(number, lambda codec: codec.write(Hello(asks, capabilities, run, "")))
+    def hello(self, number, run=b"first---", *, asks=False):
+        self.receive(number, lambda codec: codec.write(Hello(asks, CAPABILITIES, run, "")))
 
     def claim(self, number):
         index = next(each for each in range(2 * number, 999) if each not in self.node.own_blocks(self.mesh.now))
@@ -91,13 +89,6 @@ class TestReplies:
         town.mesh.feed(0, e.ServerLinkUp(town.mesh.server_mac(0), town.mesh.addresses[0]))
         town.mesh.run_for(START_S / 2)
         assert town.floods_for(range(MANY_REQUESTERS), do_start=False) == (0, 0)
-
-    def test_while_an_older_release_starts_a_few_get_the_multicast_that_it_expects(self):
-        town = Town()
-        town.hello(PEERS - 1, b"second--", OLDER)
-        assert town.floods_for(range(MANY_REQUESTERS))[1] == 1
-        town.mesh.run_for(START_S)
-        assert town.floods_for(range(10, 10 + MANY_REQUESTERS))[1] == 0
 
 
 @pytest.mark.interpreted

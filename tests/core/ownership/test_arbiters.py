@@ -14,7 +14,7 @@ from ddhcp.core.membership.discovery import CAPABILITIES
 from ddhcp.core.ownership.claim_arbitration import CONSENT_WITHIN_S, SILENT_S
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
-from ddhcp.swarm import CAN_KEEP, Extension, Hearsay, Hello, SwarmCodec, read_extension
+from ddhcp.swarm import Extension, Hello, SwarmCodec, read_extension
 from support.swarm_helpers import message
 from support.virtual_swarm import VirtualSwarm
 
@@ -179,8 +179,8 @@ class Arbiter:
                     told.append((address_of(number) == effect.destination, read, effect.durable))
         return told, effects
 
-    def consents_to(self, number, capabilities=CAPABILITIES):
-        told, _ = self.receive_hello(number, Hello(True, capabilities, bytes(8), blocks=(self.index,)))
+    def consents_to(self, number):
+        told, _ = self.receive_hello(number, Hello(True, CAPABILITIES, bytes(8), blocks=(self.index,)))
         return [hello.blocks for is_answer, hello, _ in told if is_answer] == [(self.index,)]
 
 
@@ -263,43 +263,6 @@ def test_stored_consent_is_deleted_only_when_the_grantee_releases_the_block(numb
 
 
 # -- older versions ------------------------------------------------------------------------------
-
-
-def test_older_versions_exchange_consent_with_every_node():
-    """These versions predate arbiters."""
-    arbiter, earlier = Arbiter(), CAPABILITIES & ~CAN_KEEP
-    arbiter.receive_hello(4, Hello(False, earlier, bytes(8)))
-    mine, theirs = [
-        i for i in range(64) if not {address_of(0), address_of(4)} & set(arbiters(arbiter.node, i, arbiter.now))
-    ][:2]
-    arbiter.index = theirs
-    assert arbiter.consents_to(4, earlier)
-    arbiter.node._components.claimer.want(mine, arbiter.now)
-    effects = arbiter.node.handle(e.Wake(), arbiter.now)
-    asked = {effect.destination for effect in effects if isinstance(effect, f.SendUnicast)}
-    assert asked == {address_of(4), *arbiters(arbiter.node, mine, arbiter.now)}
-
-
-def test_claims_are_relayed_to_older_versions_even_by_non_arbiters():
-    """Older peers would report the owner as gone and adopt the block while the partitioned owner allocates."""
-    arbiter = Arbiter()
-    for number in (1, 2, 3):
-        arbiter.receive_hello(number, Hello(False, CAPABILITIES & ~CAN_KEEP, bytes(8)))
-    arbiter.receive_hello(4, Hello(False, CAPABILITIES, bytes(8)))
-    everything = range(POOL.block_count)
-    empty = arbiter.codecs[4].update_claim([(index, 60) for index in everything])
-    arbiter.node.handle(e.SwarmReceived(empty, address_of(4), True), arbiter.now)
-    arbiter.now += 100
-    while (at := arbiter.node.deadline()) is not None and at < arbiter.now:
-        arbiter.node.handle(e.Wake(), at)
-    inquiry = arbiter.codecs[1].inquire(list(everything))
-    told = {}
-    for effect in arbiter.node.handle(e.SwarmReceived(inquiry, address_of(1), True), arbiter.now):
-        if isinstance(effect, f.SendUnicast) and effect.destination == address_of(1):
-            extension = arbiter.codecs[0].decode(effect.data)[1]
-            if isinstance(extension, Extension) and isinstance(read := read_extension(extension), Hearsay):
-                told |= {claim.index: claim.owner for claim in read.claims}
-    assert told == dict.fromkeys(everything, address_of(4))
 
 
 # -- arbiters disabled ---------------------------------------------------------------------------

@@ -13,7 +13,7 @@ from ddhcp.core.policy import Network, Policy, Subnet
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.core.state.blocks import BlockEvent
 from ddhcp.core.wiring import Components
-from ddhcp.swarm import CAN_KEEP
+from ddhcp.swarm.constants import CAPABILITIES
 from support.virtual_swarm import VirtualSwarm
 
 LARGE = Pool(0x0A000000, 8, 4)
@@ -39,7 +39,7 @@ class Chooser:
         for other in range(count):
             if other != number:
                 peer = self.peers.note_message(address_of(other), node_id_of(other), 0.0)
-                peer.is_ddhcp, peer.capabilities, peer.expected_s = True, CAN_KEEP, 20.0
+                peer.is_ddhcp, peer.capabilities, peer.expected_s = True, CAPABILITIES, 20.0
                 self.peers.note_claim(peer, 60.0)
 
     def miss(self, number: int) -> None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from ddhcp.core.compat.capabilities import CAPABILITIES
 
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
@@ -20,6 +19,7 @@ from ddhcp.core.state.blocks import TRANSIT_S
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import RENEWLEASE, HeardClaim, Hearsay, Hello, SwarmCodec, decode, read_extension
+from ddhcp.swarm.constants import CAPABILITIES
 from support.claims import (
     ADDRESS,
     BLOCK,
@@ -40,10 +40,10 @@ CODEC = SwarmCodec(CLASSIC_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
 OTHER_PEER = PEER[:-1] + b"\x98"
 
 
-def greet(swarm, *, wants_answer=True, capabilities=CAPABILITIES, incarnation=bytes(range(8)), **fields):
+def greet(swarm, *, wants_answer=True, incarnation=bytes(range(8)), **fields):
     """Let the peer send a HELLO a second later, and return the blocks of which node 0 reminds that peer."""
     swarm.run_for(1)
-    hello = Hello(wants_answer, capabilities, incarnation, "ddhcp", **fields)
+    hello = Hello(wants_answer, CAPABILITIES, incarnation, "ddhcp", **fields)
     effects = swarm.feed(0, e.SwarmReceived(CODEC.write(hello), PEER, True))
     sent = [read_extension(decode(each.data)[1]) for each in effects if isinstance(each, f.SendUnicast)]
     return [claim.index for each in sent if isinstance(each, Hearsay) for claim in each.claims]
@@ -68,12 +68,6 @@ def test_a_peer_is_reminded_of_the_short_claims_before_its_first_hello():
     assert greet(swarm, wants_answer=False) == []
     swarm.run_for(60)
     assert greet(swarm) == []
-
-
-def test_a_version_without_possible_claims_is_not_reminded():
-    swarm = swarm_of(1)
-    receive_classic_claim(swarm)
-    assert greet(swarm, capabilities=255) == []
 
 
 class LosesHellos(VirtualSwarm):

@@ -14,7 +14,8 @@ from ddhcp.core.membership.discovery import CAPABILITIES
 from ddhcp.core.roaming.lease_lookup import MULTICAST_BURST
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
-from ddhcp.swarm import CAN_KEEP, LOCATE, Found, Hello, SwarmCodec
+from ddhcp.swarm import LOCATE, Found, Hello, SwarmCodec
+from ddhcp.swarm.constants import CAN_SYNC
 from support.roaming_helpers import POOL, SERVER_ID, chaddr, message, sent
 from support.virtual_swarm import VirtualSwarm
 
@@ -188,16 +189,16 @@ def test_offers_do_not_wait_for_a_long_silent_registrar():
 # -- older versions ------------------------------------------------------------------------------
 
 
-def test_with_older_versions_lookups_are_multicast_and_rate_limited():
-    """Older versions do not register their clients."""
+def test_beside_a_node_that_replicates_nothing_lookups_are_multicast_and_rate_limited():
+    """This is how a node with a swarm key sees one without, which does not register its clients."""
     swarm = settled(1)
-    node, earlier = swarm.nodes[0], b"\xfe\x80" + bytes(13) + b"\x55"
+    node, keyless = swarm.nodes[0], b"\xfe\x80" + bytes(13) + b"\x55"
     codec = SwarmCodec(b"\x02\0\0\0\0\x55\0\0", POOL.prefix, POOL.prefix_len, POOL.block_size)
 
     def receive_from_peer(data, *, multicast=False):
-        return swarm.feed(0, e.SwarmReceived(data, earlier, multicast))
+        return swarm.feed(0, e.SwarmReceived(data, keyless, multicast))
 
-    receive_from_peer(codec.write(Hello(False, CAPABILITIES & ~CAN_KEEP, bytes(8))))
+    receive_from_peer(codec.write(Hello(False, CAPABILITIES & ~CAN_SYNC, bytes(8))))
     address = POOL.first_address(99) + 4
     receive_from_peer(codec.update_claim([(99, 700)]), multicast=True)
     (asked,) = [
@@ -205,7 +206,7 @@ def test_with_older_versions_lookups_are_multicast_and_rate_limited():
         for effect in swarm.feed(0, e.DhcpReceived("client0", message(c.DISCOVER, 1, 8).encode(), 0, 0xFFFFFFFF))
         if isinstance(effect, f.SendMulticast) and effect.data[14] == LOCATE
     ]
-    assert not asked.for_ddhcp, "older versions must receive the lookup"
+    assert asked.for_ddhcp
     receive_from_peer(codec.write(Found(True, address, 8, chaddr(1), 200)))
     assert swarm.answers[-1].message.yiaddr == address
     for client in range(2, 102):

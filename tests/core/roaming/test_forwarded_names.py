@@ -9,7 +9,6 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import NamedRenewal
-from ddhcp.swarm.constants import CAN_NAME
 from support import keyed_swarm
 from support.roaming_helpers import CONFIG, SERVER_ID, claimed, lease, message, replies_to
 
@@ -43,14 +42,6 @@ def test_a_device_is_renamed_after_roaming():
     for options in ({c.OPT_HOSTNAME: b"old"}, {81: b"\1\0\0new"}, {}):
         say(swarm, 1, message(c.REQUEST, ciaddr=address), options)
     assert stored(swarm, address) == {(b"new", 1)}
-
-
-def test_an_older_owner_gets_the_classic_request():
-    swarm = claimed(2, replace(CONFIG, replicas=0))
-    address = lease(swarm, 0)
-    swarm.nodes[1]._peers.get(swarm.addresses[0]).capabilities &= ~CAN_NAME
-    say(swarm, 1, message(c.REQUEST, ciaddr=address), {c.OPT_HOSTNAME: b"phone"})
-    assert swarm.nodes[0].lease_at(address).hostname == b""
 
 
 def test_a_node_without_the_key_renews_but_does_not_rename():

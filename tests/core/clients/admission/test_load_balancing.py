@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.core import Pool
+from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.clients.admission.load_balancing import DEFER_S, MAX_MISSED
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import constants as c
-from ddhcp.swarm import CAN_CONSENT, Hello, ServedLink, SwarmCodec
+from ddhcp.swarm import Extension, Found, Hello, ServedLink, SwarmCodec, read_extension
+from ddhcp.swarm.constants import CAN_SYNC, CAPABILITIES, LOCATE
 from support.segment import NODE_MAC, SERVER, Segment, address, discover, request
 
 POOL = Pool(0x0A000000, 26, 64)  # one block, so that this node has all of it
@@ -19,19 +21,32 @@ OTHER_ID = b"\x02\0\0\0\x09\x09\0\0"
 LAN = e.ClientLink("eth0", SERVER, 26, NODE_MAC)  # also the server link
 CLIENTS = range(1, 31)
 AT_ONCE_S = 0.4  # allows for a client lookup on peers
+CODEC = SwarmCodec(OTHER_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
+
+
+class SharedSegment(Segment):
+    """A segment whose other server replicates nothing, and answers each lookup: it knows no lease of the client."""
+
+    def feed(self, event: e.Event) -> list[f.Effect]:
+        effects = super().feed(event)
+        for message in (CODEC.decode(x.data)[1] for x in effects if isinstance(x, f.SendUnicast)):
+            if isinstance(message, Extension) and message.command == LOCATE:
+                for client in read_extension(message).clients:
+                    unknown = Found(False, POOL.prefix, client.xid, client.chaddr, 0)
+                    self.feed(e.SwarmReceived(CODEC.write(unknown), OTHER, False))
+        return effects
 
 
 def receive_hello(
     segment: Segment, *served: int, terms: bytes = bytes(8), is_leaving: bool = False, prefix_len: int = 26
 ) -> None:
     links = tuple(ServedLink(each, prefix_len, terms) for each in served)
-    message = Hello(False, CAN_CONSENT, bytes(8), "ddhcp", served=links, is_leaving=is_leaving)
-    codec = SwarmCodec(OTHER_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
-    segment.feed(e.SwarmReceived(codec.write(message), OTHER, True))
+    message = Hello(False, CAPABILITIES & ~CAN_SYNC, bytes(8), "ddhcp", served=links, is_leaving=is_leaving)
+    segment.feed(e.SwarmReceived(CODEC.write(message), OTHER, True))
 
 
 def segment_of_two(link: e.ClientLink = LAN, **config: object) -> Segment:
-    segment = Segment(pool=POOL, link=link, **config)
+    segment = SharedSegment(pool=POOL, link=link, **config)
     receive_hello(segment, OTHER_SERVER)
     return segment
 
@@ -76,7 +91,9 @@ def test_a_client_that_the_partner_ignores_gets_a_deferred_offer() -> None:
 
 
 def test_deferring_stops_while_the_partner_is_silent() -> None:
-    segment = segment_of_two()
+    segment = Segment(pool=POOL, link=LAN)
+    partner = Hello(False, CAPABILITIES, bytes(8), "ddhcp", served=(ServedLink(OTHER_SERVER, 26, bytes(8)),))
+    segment.feed(e.SwarmReceived(CODEC.write(partner), OTHER, True))
     waited = 0
     for client in CLIENTS:
         waited += not is_answered_first(segment, client)
@@ -98,7 +115,7 @@ def test_deferring_stops_when_the_partner_shuts_down() -> None:
     ids=["another link", "the same address, as in a mesh", "another network"],
 )
 def test_servers_on_other_links_do_not_share_the_load(link: e.ClientLink, served: int) -> None:
-    segment = Segment(pool=POOL, link=link)
+    segment = SharedSegment(pool=POOL, link=link)
     receive_hello(segment, served)
     assert len(answered_first(segment)) == len(CLIENTS)
 
@@ -139,7 +156,7 @@ def test_gateways_that_each_name_themselves_are_no_mismatch() -> None:
 
 
 def test_an_option_mismatch_with_the_partner_is_logged_once() -> None:
-    segment = Segment(pool=POOL, link=LAN)
+    segment = SharedSegment(pool=POOL, link=LAN)
     (own,) = segment.node._context.served
     for terms in (own.terms, bytes(8), bytes(8), own.terms):
         receive_hello(segment, OTHER_SERVER, terms=terms)
