@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import sqlite3
 from contextlib import closing
+from functools import partial
 from itertools import permutations
 from types import SimpleNamespace
 
@@ -215,3 +216,40 @@ def test_each_commit_settles_its_own_addresses_and_a_few_more(store, clock):
 def test_an_entry_from_the_future_does_not_hide_when_the_node_stopped(tmp_path, clock):
     committed(tmp_path / "store", copy(0, 5, 5), copy(2**30, 2**30, 2**31))
     assert load_store(tmp_path / "store").history_until == BOOTED_AT + 5
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        lambda store: periods(store, LAPTOP),
+        lambda store: store.commit([copy(0, 5, 5)]),
+        lambda store: store.commit([copy(-100, -95, -95)]),
+        lambda store: store.commit([copy(-19_000, -18_995, -18_995)]),
+        lambda store: store.commit([entry(30, 99, began_at=30)]),
+        lambda store: store.commit([entry(50, 50)]),
+    ],
+    ids=["a query", "a new copy", "a recent copy again", "an old copy again", "a copy of a journal", "a release"],
+)
+def test_the_other_periods_of_a_busy_address_are_not_read(action, tmp_path, clock, monkeypatch):
+    path, count, steps = tmp_path / "store", 2000, []
+    sensor = (copy(at, at + 5, at + 5) for at in range(-10 * count, 0, 10))
+    committed(path, copy(-DAY_S, -DAY_S, -DAY_S, LAPTOP), *sensor, entry(10, 99))
+
+    class Counting(sqlite3.Connection):
+        def __init__(self, *arguments, **options):
+            super().__init__(*arguments, **options)
+            self.set_progress_handler(lambda: steps.append(1), 1)
+
+    monkeypatch.setattr(sqlite3, "connect", partial(sqlite3.connect, factory=Counting))
+    with closing(SqliteStore(path)) as store:
+        steps.clear()
+        action(store)
+    assert 0 < len(steps) < count
+
+
+def test_a_copy_of_a_long_period_joins_it_across_the_brief_leases_of_a_duplicate(store, clock):
+    clock.uptime_s = 2 * DAY_S
+    store.commit([copy(0, 100, 900), *(copy(at, at + 5, at + 5, LAPTOP) for at in (10, 20, 30))])
+    store.commit([copy(200, 200, 990)])
+    with closing(sqlite3.connect(store.path)) as db:
+        assert db.execute("select count(*) from past where mac = ?", (PHONE,)).fetchone() == (1,)

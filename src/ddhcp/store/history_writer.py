@@ -25,7 +25,7 @@ from ..primitives.identifiers import Address
 from ..system.clock import boot_time
 from . import disk_space
 from .contents import shifted
-from .history import COLUMNS, IS_VALID, LATEST
+from .history import COLUMNS, IS_VALID, LATEST, MAY_REACH
 from .periods import SAME_EVENT_S, UNKNOWN_NODE, HistoryRow, end_mark, updated
 
 # Of uptime; a power cut may take the time server away too. A later step rather follows a pause of a virtual machine.
@@ -46,12 +46,13 @@ update past set heard_at = ?, ended_at = ?, hostname = ?, circuit_id = ?, remote
 _OLDEST: Final = "select address from past where rowid < 0 order by rowid desc limit ?"
 _JOURNAL_OF: Final = "from past where address is ? and +rowid < 0"
 _JOURNAL: Final = f"select {COLUMNS} {_JOURNAL_OF} and {IS_VALID} order by +rowid desc"
-_PERIODS_SINCE: Final = f"""
-select rowid, {COLUMNS} from past where address = ? and +rowid > 0 and (ended_at is null or ended_at >= ?)
-    and {IS_VALID}
+_PERIODS_BETWEEN: Final = f"""
+select rowid, {COLUMNS} from past where address = ?1 and {MAY_REACH.format(address="?1", time="?2")} and began_at <= ?3
+    and +rowid > 0 and (ended_at is null or ended_at >= ?2) and {IS_VALID}
 """
-_MAY_RUN: Final = """
-select 1 from past where address = ?1 and +mac = ?2 and (ended_at is null or ended_at > max(heard_at, ?3))
+_MAY_RUN: Final = f"""
+select 1 from past where address = ?1 and {MAY_REACH.format(address="?1", time="?3")} and +mac = ?2
+    and (ended_at is null or ended_at > max(heard_at, ?3))
 """
 _DELETE_GUESSED_ENDS: Final = """
 delete from past where address = ? and +rowid < 0 and +mac = ? and began_at >= ? and ended_at < heard_at
@@ -60,7 +61,8 @@ _EXISTS: Final = f"select 1 from past indexed by past_of_address where ({COLUMNS
 # A row stands for a copy only if no other lies between them, as when a device gets its address back within seconds. Nor
 # does it if only the copy names the server.
 _IS_IN_JOURNAL: Final = f"""
-select 1 from past as same where address = ?1 and +rowid < 0 and +mac = ?2 and abs(began_at - ?3) < {SAME_EVENT_S}
+select 1 from past as same where address = ?1 and +rowid < 0 and +mac = ?2
+    and began_at > ?3 - {SAME_EVENT_S} and began_at < ?3 + {SAME_EVENT_S}
     and abs(heard_at - ?4) < {SAME_EVENT_S} and abs(ended_at - ?5) < {SAME_EVENT_S} and (ended_at = heard_at) = ?6
     and (node != ?7 or node = ?8)
     and not exists (select 1 from past where address = ?1 and began_at > same.began_at and began_at <= ?3)
@@ -171,7 +173,9 @@ def _merge(db: sqlite3.Connection, rows: Iterable[HistoryRow]) -> None:
 
 def _rewrite(db: sqlite3.Connection, new: list[HistoryRow], joins_since: float) -> None:
     """Add rows of one address to its periods. Those keep their rowid if they can, since a peer may copy by offset."""
-    selected = db.execute(_PERIODS_SINCE, (new[0].address, int(min(row.began_at for row in new))))
+    since = int(min(row.began_at for row in new))
+    until = max(max(row.heard_at, row.until) for row in new) + SAME_EVENT_S
+    selected = db.execute(_PERIODS_BETWEEN, (new[0].address, since, until))
     stored = {rowid: HistoryRow(*fields) for rowid, *fields in selected}
     periods = dict.fromkeys(reversed(updated(stored.values(), new, joins_since)))
     outdated = []
