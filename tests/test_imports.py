@@ -43,7 +43,7 @@ SUBPACKAGE_LAYERS = {
         "sim testbed"
     ),
     "ddhcp.core": (
-        "ipv6 definitions identity compat state authority membership ownership replication bindings failover roaming "
+        "ipv6 definitions identity state authority membership ownership replication bindings failover roaming "
         "clients inspection dispatch"
     ),
 }
@@ -284,11 +284,6 @@ def test_compiled_packages_use_no_slice_objects() -> None:
     paths = [path for package in packages for path in package.rglob("*.py") if "slice" in path.read_text()]
     calls = [(path, node) for path in paths for node in ast.walk(ast.parse(path.read_text()))]
     assert [path for path, node in calls if isinstance(node, ast.Name) and node.id == "slice"] == []
-
-
-def test_only_compat_tests_the_version_of_a_peer() -> None:
-    paths = [path for path in modules("ddhcp.core") if path.parent.name != "compat"]
-    assert [module_name(path) for path in paths if re.search(r"\.can\(|\bCAN_[A-Z]", path.read_text())] == []
 
 
 def test_no_test_module_is_imported() -> None:

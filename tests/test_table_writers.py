@@ -29,9 +29,7 @@ PARTNER_FIELDS = (
     "has_handed_over is_stopping is_unconfirmed gone_at beacon_at beacons_since beacon_rank "
     "known_terms deaf_since idle_since takeover_rank takeover_told_at alone_at back_at"
 )
-# Fields that exist only for ddhcpd and older releases.
-COMPAT_FIELDS = {("peer", "order"): "compat", ("peer", "plans"): "compat"}
-FIELDS = COMPAT_FIELDS | {("peer", name): "authority" for name in PARTNER_FIELDS.split()}
+FIELDS = {("peer", "order"): "classic.py"} | {("peer", name): "authority" for name in PARTNER_FIELDS.split()}
 WRITERS = {(table, method): writer for table, methods, writer in METHODS for method in methods.split()}
 
 

@@ -14,7 +14,7 @@ The layers, from the highest to the lowest:
 * ``membership/``: peer discovery, failure detection, exchange of subnet lists
 * ``authority/``: whether this node may renew leases and assign free addresses in a block, and until when it waits
 * ``state/``: block, lease, replica set and peer tables; peer authentication; internal events for higher layers
-* ``compat/``: rules for ddhcpd and for older ddhcp releases
+* ``classic.py``: rules for ddhcpd
 * ``identity/``: what this node knows about each peer, and where it is reached
 * ``definitions/``: the values of a policy: subnets, classes, reservations, and the layout of slots
 * ``ipv6/``: IPv6 prefixes, and their slots in the lease table

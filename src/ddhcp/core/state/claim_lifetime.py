@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ..compat.classic import classic_refresh_s
+from ..classic import classic_refresh_s
 from ..safeguards import Safeguard
 from .blocks import MAX_TIMEOUT_S
 from .context import Context

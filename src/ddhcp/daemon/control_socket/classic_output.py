@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address
 
-from ddhcp.core.compat.classic import CLASSIC_COUNTERS
+from ddhcp.core.classic import CLASSIC_COUNTERS
 from ddhcp.core.state.blocks import BlockState
 from ddhcp.core.views import BlockView, NodeView
 

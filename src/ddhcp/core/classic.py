@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from ...primitives.identifiers import LOW_HALF, Address, NodeIdentity
-from ...swarm import AddressOrder, read_address, write_address
-from ..identity.peer import HELLO_ATTEMPTS, Peer
-from ..instants import LONG_AGO
-from ..pool import Pool
+from ..primitives.identifiers import LOW_HALF, Address, NodeIdentity
+from ..swarm import AddressOrder, read_address, write_address
+from .identity.peer import HELLO_ATTEMPTS, Peer
+from .instants import LONG_AGO
+from .pool import Pool
 
 # Refreshes per block timeout; a starting classic node listens for only one timeout.
 CLASSIC_NEWCOMER_FACTOR: Final = 2.4

@@ -17,7 +17,7 @@ from ddhcp.dhcp import Message, hardware_identity
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import LEASEACK, RENEWLEASE, DecodeError, Inquire, LeaseMessage, SwarmCodec, UpdateClaim
 
-CAPTURES = Path(__file__).parents[2] / "captures"
+CAPTURES = Path(__file__).parents[1] / "captures"
 POOL = Pool(0x0A008000, 17, 4)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=4, block_timeout_s=20, learning_phase=False)
 CODEC = SwarmCodec(bytes(8), POOL.prefix, POOL.prefix_len, POOL.block_size)

@@ -1,1 +1,0 @@
-"""Interoperate with the C daemon ddhcpd and with older ddhcp releases."""
