@@ -37,6 +37,7 @@ endef
 define Package/ddhcp/conffiles
 /etc/config/ddhcpd
 /etc/ddhcpd.hook
+/etc/ddhcpd.shared
 endef
 
 # Omitted to save flash: the dashboard, installer, importer, planner, simulator and testbed.

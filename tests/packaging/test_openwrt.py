@@ -215,7 +215,6 @@ def test_settings_that_leave_the_site_return_to_their_defaults(earlier: tuple[st
 
 
 SERVING = "enabled = '1', block_network = '10.8.0.0/18'"
-RULES = "ddhcp_peers = {name = 'ddhcp_peers'}"
 
 
 @pytest.mark.parametrize(
@@ -224,8 +223,6 @@ RULES = "ddhcp_peers = {name = 'ddhcp_peers'}"
         pytest.param("", {}, True, id="new"),
         pytest.param("", {"earlier": (SITE,)}, True, id="new, then upgraded"),
         pytest.param("", {"before": SERVING}, True, id="from ddhcpd"),
-        pytest.param("", {"before": SERVING, "rules": RULES, "earlier": (SITE,)}, False, id="from 0.8"),
-        pytest.param("share_needs_key = true", {"before": SERVING, "rules": RULES}, True, id="from 0.8, by choice"),
         pytest.param("share_needs_key = false", {}, False, id="new, by choice"),
         pytest.param("", {"earlier": (f"{SITE}, ddhcpd = {{share_needs_key = false}}",)}, True, id="choice removed"),
     ],
@@ -233,6 +230,26 @@ RULES = "ddhcp_peers = {name = 'ddhcp_peers'}"
 def test_which_gluon_nodes_list_clients_only_with_a_key(section, node, needs_key, tmp_path: Path) -> None:
     files = configure_gluon(f"{SITE}, ddhcpd = {{{section}}}", **node)
     assert ("--share-needs-key" in started(files["ddhcpd"], tmp_path)) == needs_key
+
+
+@pytest.mark.parametrize(
+    ("option", "needs_key"),
+    [
+        ("", True),
+        ("config_file '/etc/ddhcp.toml'", True),
+        ("server_interface 'bat0'", False),
+        ("share_needs_key '0'", False),
+    ],
+)
+def test_a_router_lists_no_clients_to_guests_on_its_server_link(option: str, needs_key: bool, tmp_path: Path) -> None:
+    configuration = "config ddhcpd 'settings'\n" + (option and f"option {option}\n")
+    assert ("--share-needs-key" in started(configuration, tmp_path)) == needs_key
+
+
+def test_a_router_keeps_the_shared_configuration_on_flash_and_through_upgrades(tmp_path: Path) -> None:
+    words = started("config ddhcpd 'settings'\n", tmp_path)
+    conffiles = (RECIPE / "Makefile").read_text().partition("/conffiles")[2].partition("endef")[0]
+    assert words[words.index("--config-store") + 1] in conffiles.split()
 
 
 def test_a_node_stops_serving_when_ipv4_leaves_the_site(tmp_path: Path) -> None:

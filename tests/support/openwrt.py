@@ -36,7 +36,7 @@ local function wrap(value)
         __call = function(_, default) if value == nil then return default end return value end,
     })
 end
-local uci, files, kinds = {}, {ddhcpd = {settings = before}, firewall = rules}, {settings = 'ddhcpd'}
+local uci, files, kinds = {}, {ddhcpd = {settings = before}, firewall = {}}, {settings = 'ddhcpd'}
 function uci:get(file, name, option) return (files[file][name] or {})[option] end
 function uci:get_bool(...) return self:get(...) == '1' end
 function uci:set(file, name, key, value) files[file][name][key] = ({[true] = '1', [false] = '0'})[value] or value end
@@ -80,14 +80,14 @@ def lua(prelude: str, script: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
-def configure_gluon(site: str, before: str = "", earlier: tuple[str, ...] = (), rules: str = "") -> dict[str, str]:
+def configure_gluon(site: str, before: str = "", earlier: tuple[str, ...] = ()) -> dict[str, str]:
     """Return the UCI files that the upgrade script saves, by name. The arguments are the contents of Lua tables.
 
-    ``earlier``: the sites that the node has had. ``rules``: its firewall rules, by name.
+    ``earlier``: the sites that the node has had.
     """
     sites = ", ".join(f"{{{each}}}" for each in earlier)
     values = f"site, before, earlier, script = {{{site}}}, {{{before}}}, {{{sites}}}, '{FILES}/gluon/upgrade.lua'"
-    saved = lua(f"{values}\nrules = {{{rules}}}\n{GLUON}", "upgrade.lua")
+    saved = lua(f"{values}\n{GLUON}", "upgrade.lua")
     return dict(file.split("\n", 1) for file in saved.split("#")[1:])
 
 

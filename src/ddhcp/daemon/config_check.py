@@ -35,7 +35,7 @@ from .process.service_user import Service, acting_as, service_of
 from .shared_config.manager import build_strictly, is_sharing_enabled
 from .shared_config.overlay import Effective, standing_alone
 from .shared_config.records import EMPTY, RecordMap
-from .shared_config.storage import ConfigFile
+from .shared_config.storage import config_file
 
 
 def check(local: Settings) -> list[str]:
@@ -104,10 +104,11 @@ def _errors_of(steps: Iterable[Callable[[], object]]) -> list[str]:
 def _stored_shared(local: Settings, service: Service | None) -> tuple[RecordMap, list[Problem]]:
     """Return the shared configuration that the daemon would load; if it is unreadable, an empty one and a warning."""
     path = str(service_store(service.name)) if service is not None else local[schema.STORE_PATH]
-    if path == "memory" or not is_sharing_enabled(local):
+    if not is_sharing_enabled(local):
         return EMPTY, []
     try:
-        return ConfigFile(Path(path) if path else default_store_path(store_name(local))).peek(), []
+        store = None if path == "memory" else Path(path or default_store_path(store_name(local)))
+        return config_file(local, store).peek(), []
     except (FileNotFoundError, NotADirectoryError):
         return EMPTY, []
     except (OSError, ValueError) as error:

@@ -55,7 +55,7 @@ from .process.start_notes import report_start
 from .reload import Reloader, level_number
 from .shared_config.manager import ConfigManager
 from .shared_config.overlay import Build, Effective, standing_alone
-from .shared_config.storage import ConfigFile
+from .shared_config.storage import config_file
 from .wiring import Parts
 
 if TYPE_CHECKING:
@@ -139,7 +139,7 @@ def _run(
     open_http = _prepare_http(settings)
     control = _control_path(settings)  # default paths follow the invoking user, even with --user
     store = _store_path(settings, config.pool)
-    shared_file = ConfigFile(store)
+    shared_file = config_file(settings, store)
     shared = ConfigManager(settings, shared_file, _config_builder(local_only.settings, config, clients))
     config = replace(shared.effective.config, keys=config.keys)  # from here on with the shared entries
     registry = _registry(settings, config.pool, store)

@@ -354,6 +354,14 @@ STORE_PATH: Setting[str | None] = Setting(
     example="/var/lib/ddhcp/leases.sqlite", flags=("--store",),
     flag_help="lease store, or 'memory' for no persistence (default: in the state directory)",
 )  # fmt: skip
+CONFIG_PATH: Setting[str | None] = Setting(
+    "store.config-path", OUTPUT_PATH, None,
+    "File that keeps the shared configuration, such as on flash while the leases are in memory. Unused if "
+    "`store.path` names a file",
+    "beside the lease store",
+    example="/etc/ddhcp/mesh.shared", flags=("--config-store",),
+    flag_help="keep the shared configuration there, unless --store names a file",
+)  # fmt: skip
 RENEWAL_SLACK = Setting(
     "store.renewal-slack", Seconds(0, 86400), core.DEFAULT_RENEWAL_SLACK_S,
     "Renewals within this time of a lease's last disk write are not written. After a crash, the address may stay "
@@ -482,7 +490,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
     HOOK, HOOK_EVENTS, ALERT_URL_FILE, SHARE_ALERT_URLS, NEW_DEVICES, NEW_DEVICE_SUBNETS,
-    ALERT_DELAY, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
+    ALERT_DELAY, STORE_PATH, CONFIG_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,

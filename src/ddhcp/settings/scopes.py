@@ -52,6 +52,7 @@ _OWN: Final[tuple[Setting[object], ...]] = (
     schema.ALERT_DELAY,
     schema.SHARE_ALERT_URLS,
     schema.STORE_PATH,
+    schema.CONFIG_PATH,
     schema.RENEWAL_SLACK,
     schema.HTTP_LISTEN,
     schema.HTTP_NAMES,

@@ -10,7 +10,6 @@ local function accept(name, zone, family, ports, source)
 	})
 end
 
-local had_package = uci:get('firewall', 'ddhcp_peers', 'name') -- the ddhcpd package has no such rule
 accept('ddhcp_peers', 'mesh', 'ipv6', '1234-1235', 'fe80::/10')
 accept('ddhcp_broadcasts', 'mesh', 'ipv4', '67') -- they arrive on br-client
 accept('ddhcp_renewals', 'loc_client', 'ipv4', '67') -- they arrive on local-node
@@ -42,12 +41,8 @@ for _, option in ipairs({'block_timeout', 'tentative_timeout', 'spare_leases', '
 	uci:set('ddhcpd', 'settings', option, site.ddhcpd[option]())
 end
 
--- Visitors are on the server link, and could ask for each other's names and places. Only a node that has served with a
--- release before 0.9 lacks the option. Its operators may rely on the answers, so it changes only if the site says so.
-local is_older = had_package and is_configured and not uci:get('ddhcpd', 'settings', 'share_needs_key')
-if not is_older or site.ddhcpd.share_needs_key() ~= nil then
-	uci:set('ddhcpd', 'settings', 'share_needs_key', site.ddhcpd.share_needs_key(true))
-end
+-- Visitors are on the server link, and could ask for each other's names and places.
+uci:set('ddhcpd', 'settings', 'share_needs_key', site.ddhcpd.share_needs_key(true))
 
 local function set_option(name, code, address)
 	uci:section('ddhcpd', 'dhcp_option', name, {code = code, len = 4, payload = address})

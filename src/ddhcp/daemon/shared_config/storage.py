@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from ...console.errors import StartError
+from ...settings import Settings, schema
 from ...store import stored_files
 from ...system.durable_files import replacing
 from .records import EMPTY, MAX_RECORDS, Record, RecordMap, decode_first, encode, is_plausible
@@ -24,10 +25,10 @@ _SECTION_START: Final = encode(())[:2]  # zlib's header
 
 
 class ConfigFile:
-    """The shared configuration file ``STORE.config``. With ``store`` None, nothing is persisted."""
+    """The shared configuration file ``STORE.config``, or ``elsewhere``. Without either, nothing is persisted."""
 
-    def __init__(self, store: Path | None) -> None:
-        self._path = store and stored_files.CONFIG.beside(store)
+    def __init__(self, store: Path | None, elsewhere: Path | None = None) -> None:
+        self._path = elsewhere or (store and stored_files.CONFIG.beside(store))
         self.set_aside: Path | None = None  # where a corrupt file was moved
         self._saved: RecordMap | None = None  # what the file holds; None if unknown, as after a failed write
         self._size = 0  # of the file, as saved
@@ -113,6 +114,14 @@ class ConfigFile:
         self._size = len(data)
         self._appended = 0
         self._appended_bytes = 0
+
+
+def config_file(local: Settings, store: Path | None) -> ConfigFile:
+    """Return a server's file. Beside a store that the operator has placed, it stays where a backup looks for it."""
+    elsewhere = local[schema.CONFIG_PATH]
+    if elsewhere is None or local[schema.STORE_PATH] not in (None, "memory"):
+        return ConfigFile(store)
+    return ConfigFile(store, Path(elsewhere))
 
 
 def _replay(data: bytes) -> list[Record]:
