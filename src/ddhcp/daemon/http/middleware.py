@@ -29,6 +29,7 @@ SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 # These need no token, as they reveal no client data. The dashboard must load before it can ask for one.
 PUBLIC = frozenset({"/healthz", "/readyz", "/redundantz", *FILES})
 _BEARER = 'Bearer realm="ddhcp"'
+_BROWSER_HEADERS = ("x-requested-with", "upgrade-insecure-requests")  # of the dashboard, and of any navigation
 _UNKNOWN_NAME = """\
 <!doctype html>
 <html lang="en">
@@ -175,8 +176,9 @@ class RequestGuard:
                 "reading is disabled; start the daemon with --http-read-token-file FILE, or with --http-open to "
                 "allow reading without a token",
             )  # fmt: skip
-        # A Basic challenge opens the browser's own dialog. The dashboard, which sends this header, has its own.
-        challenges = _BEARER if "x-requested-with" in headers else f'Basic realm="ddhcp", charset="UTF-8", {_BEARER}'
+        # A browser gets no Basic challenge: it would keep the password, and send it even after the user has signed out.
+        is_browser = any(name in headers for name in _BROWSER_HEADERS)
+        challenges = _BEARER if is_browser else f'Basic realm="ddhcp", charset="UTF-8", {_BEARER}'
         text = "reading needs a token; send it as Authorization: Bearer TOKEN, or as the password, with any user name"
         return error_response(401, "unauthorized", text, {"www-authenticate": challenges})
 

@@ -1,6 +1,6 @@
 // Entry point: the frame around the pages, and signing in.
 
-import { get, signIn } from "./api.js";
+import { get, read, saveFile, signIn } from "./api.js";
 import { ChangeDialog, Input } from "./change.js";
 import { poll, refresh, status } from "./data.js";
 import { followEvents } from "./events.js";
@@ -15,7 +15,7 @@ import { Classes, Settings } from "./pages/policy.js";
 import { Servers } from "./pages/servers.js";
 import { Subnet, Subnets } from "./pages/subnets.js";
 import { Text } from "./pages/text.js";
-import { Dialog, Head, Notice, Pill } from "./parts.js";
+import { Dialog, Head, Notice, Pill, showNotice } from "./parts.js";
 import { href, route } from "./route.js";
 import { askForToken, session, signOut } from "./session.js";
 import { toggleTheme } from "./theme.js";
@@ -24,6 +24,7 @@ import { html, render, useEffect, useLayoutEffect, useRef, useState } from "./vi
 const STATUS_TIMING = { everyMs: 2000, maxPauseMs: 400 };
 const STATUS_TIMEOUT_MS = 8000;
 const SIMULATED = "This mesh is simulated: ddhcp's real core and dashboard run on a virtual network, without checks, history, DNS or alerts.";
+const UNKNOWN_TOKEN = "This server does not know that token.";
 // The first page of a section is the one that the menu opens.
 const SECTIONS = {
   Overview: { "": Overview },
@@ -61,12 +62,13 @@ function Account() {
 }
 
 function SignIn() {
-  const { onSignIn, isRequired } = session.use();
+  const { onSignIn, isRequired, token: tried, caller } = session.use();
+  const isRefused = tried && (isRequired || !caller); // a token from a link, or one that was revoked
   const [error, setError] = useState("");
   async function submit(event) {
     event.preventDefault();
     const token = new FormData(event.target).get("token").trim().replace(/^https?:.*#token=/, "");
-    const failure = await signIn(token).then((isKnown) => (isKnown ? "" : "This server does not know that token."), ({ message }) => message);
+    const failure = await signIn(token).then((isKnown) => (isKnown ? "" : UNKNOWN_TOKEN), ({ message }) => message);
     setError(plain(failure));
     if (!failure) onSignIn();
   }
@@ -76,7 +78,7 @@ function SignIn() {
         <p>On a server from <code>ddhcp init</code> or <code>join</code>, run <code>sudo ddhcp init</code> again. It prints a link that signs you in.</p>
         <p class="quiet">Or paste a token from the server's http.token-file, usually /etc/ddhcp/lan.token. This browser keeps it until you sign out.</p>
         <${Input} label="Token" name="token" type="password" autocomplete="current-password" required pattern="\\s*[!-~]+\\s*" />
-        <p class="error" role="alert">${error}</p>
+        <p class="error" role="alert">${error || (isRefused ? UNKNOWN_TOKEN : "")}</p>
         <div class="actions">
           ${!isRequired && html`<button type="button" onClick=${onSignIn}>Cancel</button>`}
           <button type="submit" class="primary">Sign in</button>
@@ -123,15 +125,29 @@ function Bar({ section }) {
     </header>`;
 }
 
+// A plain link could not send the token.
+function Download({ path, name, children }) {
+  function download(event) {
+    event.preventDefault();
+    read(`../../${path}`).then(async (response) => saveFile(await response.blob(), name)).catch(({ message }) => showNotice(message, true));
+  }
+  return html`<a href=${path} onClick=${download}>${children}</a>`;
+}
+
 function Footer() {
   const { data } = status.use();
   return html`
     <footer class="quiet small">
-      ${data && `ddhcp ${data.version}, up ${duration(data.uptime_s)} · `}<a href="metrics">Metrics</a> · <a href="api/v1/openapi.json">API</a>
+      ${data && `ddhcp ${data.version}, up ${duration(data.uptime_s)} · `}
+      <${Download} path="metrics" name="metrics.txt">Metrics<//> · <${Download} path="api/v1/openapi.json" name="openapi.json">API<//>
     </footer>`;
 }
 
-const Main = ({ children }) => html`<main class=${status.use().error ? "outdated" : null}>${children}</main>`;
+function Main({ children }) {
+  const { onSignIn, isRequired } = session.use();
+  const isLocked = onSignIn && isRequired;
+  return html`<main class=${status.use().error ? "outdated" : null}>${!isLocked && children}</main>`;
+}
 
 function App() {
   const { page } = route.use();

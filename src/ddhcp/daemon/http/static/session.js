@@ -54,8 +54,19 @@ export function askForToken(isRequired) {
 
 export function signOut() {
   stored((storage) => [TOKEN_KEY, PERSON_KEY].forEach((key) => storage.removeItem(key)));
+  endSession();
+}
+
+// A draft can make the user stay on the page, so access must end without the reload too.
+function endSession() {
+  update({ token: "", person: "", caller: null });
+  window.stop(); // ends the stream of events
   location.replace(location.origin + location.pathname);
 }
+
+// The user has signed out in another tab, or may have while this page was in the browser's history.
+addEventListener("storage", ({ key, newValue }) => key === TOKEN_KEY && newValue === null && endSession());
+addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
 
 // A link with a token, opened in a tab that shows the dashboard already, does not load the page by itself.
 addEventListener("hashchange", () => location.hash.startsWith("#token=") && location.reload());
