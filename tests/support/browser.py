@@ -44,7 +44,7 @@ def chromium():
 @contextlib.contextmanager
 def visit(browser, url, viewport=DESKTOP):
     """Open a page with an empty profile. An exception in it, or anything that its policy blocks, fails the test."""
-    with contextlib.closing(browser.new_context(viewport=viewport)) as context:
+    with contextlib.closing(browser.new_context(viewport=viewport, ignore_https_errors=True)) as context:
         context.set_default_timeout(PATIENCE_MS)
         page, errors = context.new_page(), []
         page.on("pageerror", lambda error: errors.append(f"{error}\n{error.stack}"))

@@ -137,7 +137,11 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
             help="send alerts to this Apprise URL, such as ntfys://ntfy.sh/TOPIC; repeatable; - asks for the URL, "
             "none turns alerts off",
         )
-        command.add_argument("--tls", action="store_true", help="encrypt the dashboard with a self-signed certificate")
+        command.add_argument(
+            "--tls",
+            action="store_true",
+            help="encrypt the dashboard with a self-signed certificate (default in a mesh)",
+        )
         command.add_argument("--tls-cert", metavar="FILE", help="encrypt it with this certificate chain (PEM)")
         command.add_argument("--tls-key", metavar="FILE", help="the private key (default: in the certificate's file)")
         command.add_argument(

@@ -122,8 +122,9 @@ class FirstRun:
             schema.SERVER_INTERFACE.key: nearby or link.interface.name,
             schema.KEY_FILE.key: str(instance.file("key")),
         }
+        with_tls = switches.needs_tls(options, link, is_mesh=options.mesh)
         try:
-            values |= switches.dashboard_settings(instance, link)
+            values |= switches.dashboard_settings(instance, link, with_tls=with_tls)
         except StartError as error:
             self._dialogue.warn(f"there is no dashboard: {error}, and then run `ddhcp init --http`")
         if options.mesh:
@@ -185,8 +186,9 @@ class FirstRun:
     def _with_switches(self, local: dict[str, object], *, has_domain: bool) -> dict[str, object]:
         """Add the values for dashboard, DNS answers and TLS that the flags ask for."""
         answers_dns = has_domain or self._options.answer_dns
+        current = self._validated(local)
         return local | switches.wanted_settings(
-            self._options, self._instance, self._state.links[0], self._validated(local), answers_dns=answers_dns
+            self._options, self._instance, self._state.links[0], current, answers_dns=answers_dns, is_first_run=True
         )
 
     def _parse_and_warn(self, local: Mapping[str, object]) -> Settings:

@@ -128,7 +128,7 @@ def _join_command(settings: Settings, link: Link, token: str, *, is_mesh: bool) 
     words = ["ddhcp join", *operands]
     if settings[names.LISTEN]:
         words.append("--answer-dns")
-    if settings[schema.HTTP_CERT_FILE]:
+    if settings[schema.HTTP_CERT_FILE] and not is_mesh:  # --mesh implies it
         words.append("--tls")
     return " ".join(words)
 
@@ -230,6 +230,8 @@ def text(result: Object, *, with_join_command: bool, explained: Collection[str] 
         lines.append(f"Resolvers  {', '.join(result['dns_servers']) or 'none'}")
     if result["dashboard"]:
         lines.append(f"Dashboard  {result['dashboard']}")
+        if result["dashboard"].startswith("https:"):
+            lines.append("           if the certificate is self-signed, accept the browser's warning")
     if result["dns"]:
         lines.append(f"DNS        have your resolver forward the clients' domain to {result['dns'][0]}")
     if result["alerts"]:

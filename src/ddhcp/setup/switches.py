@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import re
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -16,11 +17,13 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from ..console.errors import StartError
+from ..daemon.http.access import is_private
 from ..daemon.http.service import require_libraries
 from ..daemon.http.tls import server_context
 from ..daemon.links.interfaces import get_interface
+from ..daemon.links.stacking import is_on_batman
 from ..settings import Settings, names, schema
-from ..settings.listen_address import ANY, ListenAddress
+from ..settings.listen_address import ANY, ListenAddress, parse_listen
 from ..settings.toml_syntax import decode
 from . import local_file
 from .arguments import DASHBOARD_PORT
@@ -43,9 +46,19 @@ def dashboard_place(link: Link) -> tuple[str, IPv4Address]:
     return link.interface.name, link.address.ip
 
 
-def dashboard_settings(instance: Instance, link: Link) -> dict[str, object]:
+def needs_tls(options: argparse.Namespace, link: Link, *, is_mesh: bool) -> bool:
+    """Return whether a new dashboard gets a self-signed certificate unasked, since a mesh's Wi-Fi may be open."""
+    listen = dashboard_address(options)
+    if options.tls_cert or (listen is not None and is_private(parse_listen(listen))):
+        return False
+    return is_mesh or is_on_batman(link.interface.index)
+
+
+def dashboard_settings(instance: Instance, link: Link, *, with_tls: bool) -> dict[str, object]:
     """Return the usual values of a dashboard. Raises :class:`StartError` if its packages are missing."""
     require_libraries()
+    if with_tls and shutil.which("openssl") is None:
+        raise StartError("a mesh's dashboard needs a certificate; install openssl")
     interface, _ = dashboard_place(link)
     # By interface, so that the daemon still starts after the machine is renumbered.
     listen = ListenAddress(ANY, DASHBOARD_PORT, None, interface)
@@ -63,29 +76,38 @@ def dashboard_address(options: argparse.Namespace) -> str | None:
 
 
 def wanted_settings(
-    options: argparse.Namespace, instance: Instance, link: Link, current: Settings, *, answers_dns: bool
-) -> dict[str, object]:
+    options: argparse.Namespace, instance: Instance, link: Link, current: Settings, *, answers_dns: bool,
+    is_first_run: bool = False,
+) -> dict[str, object]:  # fmt: skip
     """Return the values that the flags change in the ``current`` settings. Raises :class:`StartError`."""
     values: dict[str, object] = {}
-    if current[schema.HTTP_LISTEN] is None and (options.http or options.tls or options.tls_cert):
+    with_tls = needs_tls(options, link, is_mesh=current[schema.MESH])
+    if current[schema.HTTP_LISTEN] is not None:
+        with_tls = with_tls and is_first_run  # scripts may rely on a running dashboard's scheme
+    elif options.http or options.tls or options.tls_cert:
         given = {
             schema.HTTP_LISTEN.key: dashboard_address(options),
             schema.HTTP_TOKEN_FILE.key: current[schema.HTTP_TOKEN_FILE],
         }
-        values = {key: given[key] or usual for key, usual in dashboard_settings(instance, link).items()}
+        usual = dashboard_settings(instance, link, with_tls=with_tls)
+        values = {key: given[key] or value for key, value in usual.items()}
+    else:
+        with_tls = False
     if answers_dns and not current[names.LISTEN]:
         values |= dns_settings(link)
-    return values | _certificate_settings(options, instance, current)
+    return values | _certificate_settings(options, instance, current, with_tls=with_tls or options.tls)
 
 
-def _certificate_settings(options: argparse.Namespace, instance: Instance, current: Settings) -> dict[str, object]:
-    """Return the values that ``--tls``, ``--tls-cert`` and ``--tls-key`` change."""
+def _certificate_settings(
+    options: argparse.Namespace, instance: Instance, current: Settings, *, with_tls: bool
+) -> dict[str, object]:
+    """Return the values that name the operator's certificate, or else ``with_tls`` a self-signed one."""
     if options.tls_key and not options.tls_cert:
         raise StartError("--tls-key needs --tls-cert")
     if options.tls_cert:  # not resolved, since a renewal may replace a symbolic link
         files = [str(Path(each).absolute()) for each in (options.tls_cert, options.tls_key or options.tls_cert)]
         server_context(*files)  # raises if the certificate or key is unusable
-    elif options.tls and current[schema.HTTP_CERT_FILE] is None:
+    elif with_tls and current[schema.HTTP_CERT_FILE] is None:
         files = [str(instance.file(each)) for each in (_CERTIFICATE, _PRIVATE_KEY)]
     else:
         return {}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import re
+import ssl
 from contextlib import closing
 from pathlib import Path
 
@@ -116,7 +117,8 @@ def copy_card(original: Node, clone: Node) -> None:
 
 def _name_behind_link(device: Device, printed: str) -> str:
     """Return the name of the node that a device reaches by a printed link to the dashboard."""
-    ((place, token),) = re.findall(r"Dashboard +http://([^/]+)/\S*#token=(\S+)", printed)
-    with device.entered(), closing(http.client.HTTPConnection(place, timeout=PATIENCE_S)) as browser:
+    ((place, token),) = re.findall(r"Dashboard +https://([^/]+)/\S*#token=(\S+)", printed)
+    browser = http.client.HTTPSConnection(place, timeout=PATIENCE_S, context=ssl._create_unverified_context())
+    with device.entered(), closing(browser):
         browser.request("GET", "/api/v1/status", headers={"Authorization": f"Bearer {token}"})
         return str(json.load(browser.getresponse())["name"])
