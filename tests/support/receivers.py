@@ -16,7 +16,7 @@ PASSWORD = "p@ss"
 
 
 class WebServer(ThreadingHTTPServer):
-    """Keeps each posted JSON object, with its "path". Answers 503 under /broken.
+    """Keeps each posted JSON object, with its "path". Answers 503 under /broken, and never under /mute.
 
     /moved/STATUS redirects to ``moved_to``, and every other GET succeeds. As a Matrix server, it redirects the lookup.
     """
@@ -47,6 +47,9 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header("Location", self.server.moved_to)
         else:
             self.server.received.append(posted | {"path": self.path})
+            if self.path.startswith("/mute"):
+                self.rfile.read()  # until the client gives up
+                return
             self.send_response(503 if self.path.startswith("/broken") else 200)
         self._end()
 
@@ -87,9 +90,13 @@ class MailServer:
         self._thread = threading.Thread(target=loop.run_forever)
         self._thread.start()
 
-    async def handle_DATA(self, server, session, envelope):
-        if "nobody@example.org" in envelope.rcpt_tos:
+    async def handle_RCPT(self, server, session, envelope, address, options):
+        if address == "nobody@example.org":
             return "550 no such user"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
+    async def handle_DATA(self, server, session, envelope):
         self.received.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
         return "250 OK"
 

@@ -10,8 +10,17 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.daemon.alerts.delivery import deliver
-from ddhcp.daemon.alerts.destinations import MAX_URLS, NO_TOPIC, parse_destinations, read_destinations, unambiguous_url
+from ddhcp.daemon.alerts.destinations import (
+    MAX_URLS,
+    NO_CHAT,
+    NO_TOPIC,
+    missing_target,
+    parse_destinations,
+    read_destinations,
+    unambiguous_url,
+)
 from ddhcp.daemon.alerts.messages import Message
+from ddhcp.daemon.alerts.outbox import PARTLY_SENT, UNANSWERED
 from ddhcp.daemon.alerts.safeguards import REDIRECTED
 from ddhcp.setup.notify import wanted_destinations
 from support.certificates import make_certificate
@@ -78,7 +87,7 @@ def test_a_message_counts_as_sent_only_if_it_reached_the_named_host(each_apprise
 
 @pytest.mark.netns
 @pytest.mark.slow
-def test_matrix_follows_the_redirected_lookup_of_its_server(each_apprise, tmp_path, monkeypatch):
+def test_matrix_follows_the_redirected_lookup_of_its_server_and_logs_out(each_apprise, tmp_path, monkeypatch):
     certificate, key = make_certificate(tmp_path)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(certificate, key)
@@ -94,6 +103,43 @@ def test_matrix_follows_the_redirected_lookup_of_its_server(each_apprise, tmp_pa
         assert deliver([(f"matrixs://dhcp:password@{web.address}/!room:chat.test", MESSAGE)]) == [""]
     (sent,) = [each for each in web.received if "/send/" in each["path"]]
     assert MESSAGE.body in sent["body"]
+    assert web.received[-1]["path"].endswith("/logout")
+
+
+@pytest.mark.netns
+@pytest.mark.slow
+def test_a_message_that_may_have_arrived_is_told_from_one_that_has_not(each_apprise):
+    with closing(WebServer()) as web, closing(MailServer()) as mail, socket.create_server(("127.0.0.1", 0)) as mute:
+        expected = {
+            f"{mail.url}&to=nobody@example.org,admin@example.org": f"{PARTLY_SENT} (SMTP status 550)",
+            f"{mail.url}&to=nobody@example.org": "SMTP status 550",
+            f"json://{web.address}/mute?rto=0.5": UNANSWERED,
+            f"jsons://127.0.0.1:{mute.getsockname()[1]}/no-handshake?cto=0.5": "timed out",
+        }
+        copied = (f"{mail.url}&to=admin@example.org&cc=nobody@example.org", MESSAGE)
+        *errors, error_of_copy = deliver([*((url, MESSAGE) for url in expected), copied])
+    assert errors == list(expected.values())
+    assert error_of_copy in ("", f"{PARTLY_SENT} (SMTP status 550)")  # Apprise 1.2 does not notice
+    assert len(mail.received) == 2
+
+
+@pytest.mark.netns
+@pytest.mark.slow
+def test_a_message_that_is_too_long_for_its_service_arrives_in_parts(each_apprise):
+    words = [f"word{number}" for number in range(1000)]
+    with closing(WebServer()) as web:
+        assert deliver([(f"mmost://{web.address}/token", MESSAGE._replace(body=" ".join(words)))]) == [""]
+    parts = [each["text"] for each in web.received]
+    assert max(map(len, parts)) <= 4000  # Mattermost's limit
+    assert words[0] in "".join(parts)
+    assert words[-1] in parts[-1]
+
+
+@pytest.mark.parametrize(
+    ("rest", "error"), [("", NO_CHAT), ("/?format=text", NO_CHAT), ("/4711", ""), ("/@channel", ""), ("?to=4711", "")]
+)
+def test_a_telegram_url_must_name_the_chat(rest, error):
+    assert missing_target(f"tgram://123456789:token{rest}") == error
 
 
 @pytest.mark.parametrize("between", [",", ", ", " ", "\t", ";", ",\n", " # json://127.0.0.1/former\n"])
@@ -103,6 +149,7 @@ def test_no_url_becomes_part_of_another(between):
 
 
 def test_the_public_ntfy_service_can_be_chosen_on_purpose():
+    assert not missing_target("ntfy://alarms?mode=cloud")
     assert unambiguous_url("ntfy://alarms?mode=cloud") == "ntfy://alarms?mode=cloud"
 
 
@@ -137,7 +184,14 @@ def test_mail_and_chat_over_tls_trust_what_the_system_trusts(each_apprise, tmp_p
 
 
 @pytest.mark.parametrize(
-    "given", [["SECRET@example.org"], [""], ["pigeon://SECRET"], [f"json://SECRET/{x}" for x in range(MAX_URLS + 1)]]
+    "given",
+    [
+        ["SECRET@example.org"],
+        [""],
+        ["pigeon://SECRET"],
+        ["tgram://1:SECRET"],
+        [f"json://SECRET/{x}" for x in range(MAX_URLS + 1)],
+    ],
 )
 def test_the_set_up_refuses_unusable_urls_without_quoting_them(given):
     with pytest.raises(StartError, match="URL") as refused:

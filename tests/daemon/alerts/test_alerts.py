@@ -5,9 +5,9 @@ import logging
 import pytest
 
 from ddhcp.daemon.alerts import service
-from ddhcp.daemon.alerts.episodes import Episodes
+from ddhcp.daemon.alerts.episodes import Alert, Episodes
 from ddhcp.daemon.alerts.messages import compose
-from ddhcp.daemon.alerts.outbox import MAX_PER_HOUR
+from ddhcp.daemon.alerts.outbox import MAX_PER_HOUR, MAX_UNANSWERED, PARTLY_SENT, UNANSWERED, Outbox
 from ddhcp.daemon.health.occurrences import finding
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import settled
@@ -203,6 +203,41 @@ def test_a_warning_that_becomes_failing_is_sent_again_once():
 def test_a_consequence_is_sent_if_it_outlasts_its_cause():
     both = [finding("peer-missing", "gone"), finding("leases-unreplicated", "alone")]
     assert [each.text for each in sent(both, both, both[1:], both[1:])] == ["gone", "gone", "alone"]
+
+
+@pytest.mark.parametrize("absence", ["peer-missing", "no-peers"])
+def test_a_finding_that_vanishes_with_the_partner_is_not_resolved(absence):
+    lone, gone = [finding("subnet-not-redundant", "lone")], [finding(absence, "gone")]
+
+    def is_resolved(*phases):
+        return any(each.has_ended and each.text == "lone" for each in sent(lone, lone, *phases))
+
+    assert not is_resolved(*[gone] * 20, [], [], lone)
+    assert is_resolved(gone, *[[]] * 6)
+
+
+@pytest.mark.parametrize(
+    ("error", "attempts"), [(f"{PARTLY_SENT} (SMTP status 550)", 1), (UNANSWERED, MAX_UNANSWERED), ("timed out", 24)]
+)
+def test_only_a_message_that_reached_nobody_is_retried_without_end(error, attempts):
+    outbox = Outbox([Alert("pool-full", "", "warning", "full", 0.0)])
+    made = 0
+    for hour in range(24):
+        if due := outbox.due(3600.0 * hour):
+            outbox.on_result(due, error, 3600.0 * hour)
+            made += 1
+    assert (made, outbox.error) == (attempts, error)
+
+
+def test_messages_that_some_recipients_refuse_count_towards_the_hourly_limit():
+    outbox = Outbox([])
+    alert = Alert("pool-full", "", "warning", "full", 0.0)
+    for second in range(MAX_PER_HOUR):
+        outbox.add([alert])
+        assert outbox.due(second) == [alert]
+        outbox.on_result([alert], PARTLY_SENT, second)
+    outbox.add([alert])
+    assert outbox.due(3000) == []
 
 
 def test_thousands_of_subjects_make_one_short_message():

@@ -21,10 +21,11 @@ MAX_URLS: Final = 8  # each URL takes a thread, and the systemd unit allows 64 t
 MAX_FILE_BYTES: Final = 65536
 EXAMPLES: Final = "ntfys://HOST/TOPIC, mailtos://USER:PASSWORD@DOMAIN or a webhook's https://HOST/PATH"
 NO_TOPIC: Final = "an ntfy URL needs a host and a topic, as in ntfys://ntfy.sh/TOPIC"
+NO_CHAT: Final = "a Telegram URL needs the chat's ID, as in tgram://BOT-TOKEN/CHAT-ID"
 _MAIL_WITH_TLS: Final = re.compile(r"^mailto(?=://.*[?&]mode=(ssl|starttls)\b)", re.IGNORECASE)
 _BETWEEN_URLS: Final = re.compile(r"(?<![\s,;|])[\s,;|]+(?=[A-Za-z0-9]{1,32}://)")  # other commas separate recipients
 _COMMENT: Final = re.compile(r"^#.*|\s#.*://.*")  # "#" also begins the name of a chat room
-_NTFY: Final = re.compile(r"ntfys?://[^/?]*(?P<path>[^?]*)\??(?P<query>.*)", re.IGNORECASE)
+_WITHOUT_TARGET: Final = re.compile(r"(?P<scheme>ntfys?|tgram)://[^/?]*/*(\?(?P<query>.*))?", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,21 +41,30 @@ class Destination:
         return hashlib.sha256(self.url.encode()).hexdigest()[:16]
 
 
-def unambiguous_url(url: str) -> str | None:
-    """Rewrite a URL so that no version of Apprise misreads it. Returns None for an ntfy URL without a topic.
+def missing_target(url: str) -> str:
+    """Say what a URL lacks whose recipient Apprise would have to guess; "" for any other URL.
+
+    Apprise looks for a Telegram chat in the bot's pending updates, which Telegram keeps for only a day.
+    """
+    parts = _WITHOUT_TARGET.fullmatch(url)
+    if parts is None or "to" in parse_qs((parts["query"] or "").lower()) or _is_public_ntfy(url):
+        return ""
+    return NO_CHAT if parts["scheme"].lower() == "tgram" else NO_TOPIC
+
+
+def _is_public_ntfy(url: str) -> bool:
+    return parse_qs(url.lower().partition("?")[2]).get("mode") == ["cloud"]
+
+
+def unambiguous_url(url: str) -> str:
+    """Rewrite a URL so that no version of Apprise misreads it.
 
     Apprise may take the host of an ntfy URL for a topic of the public service, so ``mode=private`` is added. Apprise
     1.2 ignores the TLS mode of ``mailto://`` and sends the password in the clear, so such a URL becomes ``mailtos://``.
     """
-    parts = _NTFY.fullmatch(url)
-    if parts is None:
-        return _MAIL_WITH_TLS.sub("mailtos", url)
-    parameters = parse_qs(parts["query"].lower())
-    if parameters.get("mode") == ["cloud"]:
-        return url
-    if not parts["path"].strip("/") and "to" not in parameters:
-        return None
-    return f"{url}{'&' if '?' in url else '?'}mode=private"
+    if url.lower().startswith(("ntfy://", "ntfys://")) and not _is_public_ntfy(url):
+        return f"{url}{'&' if '?' in url else '?'}mode=private"
+    return _MAIL_WITH_TLS.sub("mailtos", url)
 
 
 def _urls_in(line: str) -> list[str]:

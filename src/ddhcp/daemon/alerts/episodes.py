@@ -14,12 +14,15 @@ from collections.abc import Container, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from ..health.findings import FAILING, FINDINGS
+from ..health.findings import FAILING, FINDINGS, LOST_CONTACT
 from ..health.muted import UNKNOWN_WHILE_MUTED
 from ..health.occurrences import Finding
 
 RELEARN_S: Final = 90.0  # after a restart, no ongoing finding ends for this long: the daemon must detect it anew
 NEW_DEVICE: Final = "new-device"  # the name of the one alert that is no finding, and so never ends
+# Only a running partner can show these findings. They vanish from the status with that partner, but are not resolved.
+_NEED_A_PARTNER: Final = frozenset({"subnet-not-redundant", "settings-differ", "plans-differ", "multicast-filtered"})
+_WITHOUT_PARTNER: Final = frozenset({*LOST_CONTACT, "no-peers"})
 
 Key = tuple[str, str]  # a finding's name and subject
 
@@ -50,7 +53,7 @@ class _Episode:
     gone_at: float | None = None  # None while the finding is present
     has_begun: bool = False  # it has been present for the delay, and is reported to the log and the hook
     is_sent: bool = False  # its beginning was also queued as a message
-    earliest_end: float = 0.0  # after a restart, the episode does not end before this time
+    earliest_end: float = 0.0  # after a restart here or at a partner, the episode does not end before this time
 
 
 @dataclass(slots=True)
@@ -118,8 +121,12 @@ class Episodes:
         # While its disk fails, a server sends nothing to its partners and cannot tell their state. The status then
         # omits the findings about partners, although those findings have not ended.
         unknown = UNKNOWN_WHILE_MUTED if ("store-failing", "") in present else ()
+        lacks_partner = any(name in _WITHOUT_PARTNER for name, _ in present)
         for key, episode in list(self._episodes.items()):
             if key in present or episode.alert.name in unknown:
+                continue
+            if lacks_partner and episode.alert.name in _NEED_A_PARTNER:
+                episode.earliest_end = now + RELEARN_S
                 continue
             if episode.gone_at is None:
                 episode.gone_at = now

@@ -5,6 +5,7 @@ An alert is a *change*: a finding (a fault that the status reports) has begun or
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -17,7 +18,11 @@ MAX_WAITING: Final = 4096  # changes in the queue; beyond this, the oldest is dr
 MAX_DEVICES: Final = 2000  # new devices in the queue; further ones are dropped, so that they displace no finding
 FIRST_RETRY_S: Final = 10.0
 LONGEST_RETRY_S: Final = 600.0
+MAX_UNANSWERED: Final = 3  # attempts for one change; each may have arrived
 _HOUR_S: Final = 3600.0
+# The errors of a message that has arrived somewhere, or may have.
+PARTLY_SENT: Final = "not all recipients got the whole message"  # the cause follows
+UNANSWERED: Final = "the service got the message, but did not answer in time"
 
 
 class Outbox:
@@ -27,6 +32,7 @@ class Outbox:
         self.waiting: dict[Key, Alert] = {}
         self.error = ""  # why the latest attempt to send failed; "" if it succeeded
         self._sent_at: dict[str, list[float]] = {}  # by the finding's name
+        self._unanswered: Counter[Alert] = Counter()  # attempts, for changes that still wait
         self._retry_at = self._retry_s = 0.0
         self.add(waiting)
 
@@ -52,15 +58,24 @@ class Outbox:
         """Return how many messages about a finding may be sent at present."""
         return MAX_PER_HOUR - sum(now - at < _HOUR_S for at in self._sent_at.get(name, ()))
 
-    def on_result(self, alerts: Sequence[Alert], error: str, now: float) -> None:
-        """Note the outcome of a message about ``alerts``."""
+    def on_result(self, alerts: Sequence[Alert], error: str, now: float) -> bool:
+        """Note the outcome of a message about ``alerts``. Returns whether the message may have reached anybody.
+
+        A repetition goes to all recipients of a URL. So a message that some have got is not repeated.
+        """
         self.error = error
-        self._retry_s = min(max(FIRST_RETRY_S, 2 * self._retry_s), LONGEST_RETRY_S) if error else 0.0
+        is_unanswered = error == UNANSWERED
+        if error and not is_unanswered and not error.startswith(PARTLY_SENT):
+            self._retry_s = min(max(FIRST_RETRY_S, 2 * self._retry_s), LONGEST_RETRY_S)
+            self._retry_at = now + self._retry_s
+            return False
+        self._retry_s = LONGEST_RETRY_S if is_unanswered else 0.0
         self._retry_at = now + self._retry_s
-        if error:
-            return
         for name in {alert.name for alert in alerts}:
             self._sent_at[name] = [*self._sent_at.get(name, ()), now][-MAX_PER_HOUR:]
+        self._unanswered = Counter({alert: self._unanswered[alert] + 1 for alert in alerts if is_unanswered})
         for alert in alerts:
-            if self.waiting.get(alert.key) is alert:  # otherwise a newer change was queued during the sending
+            is_done = not is_unanswered or self._unanswered[alert] >= MAX_UNANSWERED
+            if is_done and self.waiting.get(alert.key) is alert:  # a newer change may have come during the sending
                 del self.waiting[alert.key]
+        return True

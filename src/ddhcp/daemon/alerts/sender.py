@@ -17,9 +17,11 @@ from urllib.parse import urlsplit
 import apprise
 
 from . import safeguards
-from .destinations import NO_TOPIC, unambiguous_url
+from .destinations import missing_target, unambiguous_url
+from .outbox import PARTLY_SENT, UNANSWERED
 
-SEND_TIMEOUT_S: Final = 20.0
+SEND_TIMEOUT_S: Final = 30.0
+ANSWER_TIMEOUT_S: Final = 15.0  # Apprise's own 4 s are too short for a webhook that does its work before it answers
 _INVALID: Final = "Apprise does not know this service, or a part of the URL is missing"
 # Apprise reports why it failed only in its log, and may quote the URL with its password there. So the log is searched
 # for these patterns, and only the text beside the first match is passed on.
@@ -31,8 +33,11 @@ _CAUSES: Final = (
     (r"error=(\d{3})\b", r"HTTP status \1"),
     (r"\(53[045], b", "the mail server refuses the user or password"),
     (r"\(([45]\d\d), b", r"SMTP status \1"),
+    (r"was refused: ([45]\d\d)", r"SMTP status \1"),
     (r"timed out", "timed out"),
 )
+# Apprise has one result for all recipients of a URL. These lines of its log show that one of them got the message.
+_ACCEPTED: Final = re.compile(r"Sent |SMTP recipient .* was refused")
 _logged: ContextVar[list[str]] = ContextVar("logged")  # Apprise's log lines, separately for each thread
 
 
@@ -65,8 +70,18 @@ def _send(service: Any, title: str, body: str, kind: str) -> str:
     service.asset.async_mode = False  # so that it logs in this thread
     if apprise.Apprise(service).notify(body, title, kind, body_format=apprise.NotifyFormat.TEXT):
         return ""
+    log = "\n".join(_logged.get())
+    if any(map(_ACCEPTED.match, _logged.get())):
+        return f"{PARTLY_SENT} ({_cause(log)})"
+    # A TLS handshake times out in the same words, but after the time that is allowed for connecting.
+    if f"read timeout={service.socket_read_timeout}" in log:
+        return UNANSWERED
+    return _cause(log)
+
+
+def _cause(log: str) -> str:
     for pattern, cause in _CAUSES:
-        if found := re.search(pattern, "\n".join(_logged.get())):
+        if found := re.search(pattern, log):
             return found.expand(cause)
     return "the service did not accept the message"
 
@@ -77,27 +92,24 @@ def main() -> None:
         os.environ.setdefault("REQUESTS_CA_BUNDLE", trusted)
     logger = logging.getLogger("apprise")
     safeguards.install()
-    jobs = []
-    errors = []
-    for given, message in json.load(sys.stdin):
-        url = unambiguous_url(given)
-        service = None if url is None else _service(url)
-        jobs.append((service, message))
-        if url is None:
-            errors.append(NO_TOPIC)
-        else:
-            errors.append(_INVALID if service is None else "")
+    # A URL can override both with its parameters "rto" and "overflow".
+    apprise.URLBase.socket_read_timeout = ANSWER_TIMEOUT_S
+    apprise.NotifyBase.overflow_mode = apprise.OverflowMode.SPLIT  # a service may refuse a message that is too long
+    jobs = json.load(sys.stdin)
+    services = [_service(unambiguous_url(url)) for url, _ in jobs]
+    errors = [missing_target(url) or (_INVALID if services[at] is None else "") for at, (url, _) in enumerate(jobs)]
     logger.addHandler(_Collector())
     logger.setLevel(logging.DEBUG)
 
-    def run(number: int, service: Any, message: list[str]) -> None:
-        errors[number] = _send(service, *message)
+    def run(number: int, message: list[str]) -> None:
+        errors[number] = _send(services[number], *message)
+        services[number] = None  # Matrix logs out in its finalizer
 
     threads = []
-    for number, (service, message) in enumerate(jobs):
-        if service is not None and message is not None:
+    for number, (_, message) in enumerate(jobs):
+        if not errors[number] and message is not None:
             errors[number] = "timed out"  # unless the thread finishes, and replaces this
-            threads.append(threading.Thread(target=run, args=(number, service, message)))
+            threads.append(threading.Thread(target=run, args=(number, message)))
             threads[-1].start()
     until = time.monotonic() + SEND_TIMEOUT_S
     for thread in threads:

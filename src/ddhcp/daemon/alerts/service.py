@@ -32,7 +32,7 @@ from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
 from . import saved_state
 from .delivery import Job, deliver
-from .destinations import NO_TOPIC, Destination, read_destinations, unambiguous_url
+from .destinations import Destination, missing_target, read_destinations
 from .episodes import NEW_DEVICE, Alert, Episodes
 from .known_devices import NewDevice
 from .messages import compose, device_line, trial_message, with_impact_and_link
@@ -113,8 +113,7 @@ class Alerts:
             yield finding("alerts-failing", text)
         for destination in self._destinations:
             outbox = self._outboxes[destination.digest]
-            error = outbox.error if unambiguous_url(destination.url) else NO_TOPIC
-            if error:
+            if error := missing_target(destination.url) or outbox.error:
                 retry = " Delivery is retried." if outbox.waiting else ""
                 text = f"Alerts do not reach {destination.label}: {error}.{retry} {FINDINGS['alerts-failing'].remedy}"
                 yield finding("alerts-failing", text, subjects=[destination.label])
@@ -267,9 +266,8 @@ class Alerts:
                 self._log.write(logging.WARNING, "alert-failed", {"destination": destination.label, "error": error})
             else:
                 self._log.write(logging.INFO, "alert-sent", {"destination": destination.label})
-                self._is_unsaved = True
             if outbox := self._outboxes.get(destination.digest):  # a reload may have removed the URL meanwhile
-                outbox.on_result(alerts, error, self._clock())
+                self._is_unsaved |= outbox.on_result(alerts, error, self._clock())
         self._save()
 
     def _save(self) -> None:
