@@ -47,7 +47,7 @@ ZONES = make_zones()
 def ask(query: dns.message.Message, zones: Zones = ZONES, *, is_tcp: bool = False) -> dns.message.Message:
     response = dns.message.from_wire(respond(zones, query.to_wire(), is_tcp=is_tcp) or b"")
     assert query.id == response.id
-    assert not response.flags & dns.flags.RA
+    assert bool(response.flags & dns.flags.RA) == bool(response.flags & dns.flags.AA)
     return response
 
 

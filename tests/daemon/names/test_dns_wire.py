@@ -73,7 +73,7 @@ def test_every_spelling_gets_the_current_answer(data: st.DataObject) -> None:
         response = ask(query, zones, is_tcp=data.draw(st.booleans()))
         assert values(response) == sorted(expected)
         assert response.rcode() == (dns.rcode.NOERROR if exists else dns.rcode.NXDOMAIN)
-        assert response.flags & ~0xF == dns.flags.QR | dns.flags.AA | query.flags & dns.flags.RD
+        assert response.flags & ~0xF == dns.flags.QR | dns.flags.AA | dns.flags.RA | query.flags & dns.flags.RD
         assert response.question[0].name.labels == query.question[0].name.labels
         assert (response.edns, response.ednsflags, len(response.options)) == (query.edns, query.ednsflags, 0)
         (rrset,) = response.answer + response.authority

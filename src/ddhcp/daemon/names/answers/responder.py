@@ -9,6 +9,8 @@ from .zones import Records, Zones
 TTL_S = 30  # a name that moves is stale in caches for this long
 NEGATIVE_TTL_S = 10  # a new client resolves this soon after a failed lookup
 MAX_TCP_BYTES = 65535
+# dnsmasq from 2.92 on, and so Pi-hole, warns of each forwarded answer without RA. Other zones are refused without it.
+_ANSWERED = wire.AA | wire.RA
 
 
 def respond(zones: Zones, message: bytes, *, is_tcp: bool) -> bytes | None:
@@ -45,8 +47,8 @@ def _answer(zones: Zones, query: Query, max_bytes: int) -> bytes:
         soa = wire.write_soa(authority.name_server, zone, NEGATIVE_TTL_S)
         authorities.append(wire.write_record(zone, SOA, NEGATIVE_TTL_S, soa))
     rcode = wire.NOERROR if records.exists else wire.NXDOMAIN
-    response = wire.write_response(query, rcode, wire.AA, answers, authorities)
-    return response if len(response) <= max_bytes else wire.write_response(query, rcode, wire.AA | wire.TC)
+    response = wire.write_response(query, rcode, _ANSWERED, answers, authorities)
+    return response if len(response) <= max_bytes else wire.write_response(query, rcode, _ANSWERED | wire.TC)
 
 
 def _values(query: Query, rdtype: int, records: Records, name_server: Labels) -> list[bytes]:

@@ -36,6 +36,7 @@ OPCODE = 0x7800
 AA = 0x0400
 TC = 0x0200
 RD = 0x0100
+RA = 0x0080
 
 MAX_UDP_BYTES = 1232  # with EDNS; avoids fragmentation
 PLAIN_UDP_BYTES = 512
