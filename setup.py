@@ -32,6 +32,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from setuptools import Distribution, Extension, setup
+from setuptools.command.build import build
 from setuptools.command.build_ext import build_ext
 
 SOURCE = Path("src/ddhcp")
@@ -140,6 +141,15 @@ class MypycDistribution(Distribution):
         return should_compile()
 
 
+class FreshBuild(build):
+    """Empties the output folder first: setuptools would also install what an earlier version has left there."""
+
+    def run(self) -> None:
+        if os.path.isdir(self.build_lib):
+            shutil.rmtree(self.build_lib)
+        super().run()
+
+
 class MypycBuild(build_ext):
     """Translates the modules to C with mypyc, and compiles them in parallel."""
 
@@ -207,6 +217,6 @@ class MypycBuild(build_ext):
 
 setup(
     distclass=MypycDistribution,
-    cmdclass={"build_ext": MypycBuild},
+    cmdclass={"build": FreshBuild, "build_ext": MypycBuild},
     setup_requires=[mypy_requirement()] if should_compile() and find_spec("mypyc") is None else [],
 )

@@ -99,7 +99,6 @@ NOT_RUN = {
     "ddhcp backup /root/before-upgrade.backup": WHEEL,
     "git pull": WHEEL,
     f"git reset --keep {releases.COMMITS[releases.LATEST]}": WHEEL,
-    "rm -rf build/lib*": WHEEL,
     "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force '.[http,notify]'": WHEEL,
     "ddhcpctl retire attic": WHEEL,
     "systemctl disable --now ddhcp@lan": WHEEL,

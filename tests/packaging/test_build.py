@@ -32,9 +32,13 @@ def install(tmp_path: Path, **variables: str) -> subprocess.CompletedProcess[str
     )  # fmt: skip
 
 
-def test_the_default_build_is_pure_python(tmp_path: Path) -> None:
+def test_the_default_build_is_pure_python_and_has_nothing_of_an_earlier_one(tmp_path: Path) -> None:
+    stale = tmp_path / "checkout/build/lib/ddhcp/removed.py"
+    stale.parent.mkdir(parents=True)
+    stale.touch()
     built = install(tmp_path, CC="false")
     assert built.returncode == 0, built.stderr
+    assert not (tmp_path / "target/ddhcp/removed.py").exists()
     command = [sys.executable, "-m", "ddhcp.daemon.main", "--version"]
     environment = os.environ | {"PYTHONPATH": str(tmp_path / "target")}
     assert subprocess.check_output(command, env=environment, text=True).endswith("(pure Python)\n")
