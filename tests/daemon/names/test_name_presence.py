@@ -7,12 +7,14 @@ from ipaddress import ip_address
 
 import pytest
 
+from ddhcp.core.policy import Reservation
 from ddhcp.daemon.names import messages
+from ddhcp.daemon.names.directory import Directory
 from ddhcp.daemon.names.first_use import FirstUseTimes
 from ddhcp.daemon.names.leases import NamedLease
 from ddhcp.daemon.names.messages import Presence, PresenceQuery
 from ddhcp.daemon.names.presence import PresenceChecks
-from ddhcp.daemon.names.table import PRESENT_FOR_S, SETTLE_S, NameTable
+from ddhcp.daemon.names.table import ABSENT_FOR_S, PRESENT_FOR_S, SETTLE_S, NameTable
 from ddhcp.swarm import MAX_MEMO_BYTES
 from ddhcp.testbed.waiting import wait_until
 
@@ -96,6 +98,45 @@ def test_a_reservation_keeps_its_name_while_its_host_is_off(network: Network) ->
     network.renew(RADIO, is_configured=True)
     network.present.remove(RADIO)
     assert (network.holder_after(100), network.probed) == (RADIO, [])
+
+
+class ReservedNetwork(Network):
+    """The name is reserved with the address CABLE. The host uses the second of its MAC addresses."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._directory = Directory()
+        host = Reservation(hardware_addresses=(b"\2first", b"\2other"), address=CABLE, hostname=b"laptop")
+        self._directory.set_reservations([host])
+
+    def renew(self, address: int, *, is_configured: bool = True) -> None:
+        self.present.add(address)
+        lease = NamedLease(address, "laptop", b"\2other", is_configured=is_configured, renewed_at=self.now)
+        self._directory.update_local({address: lease})
+        for each in self._directory.take_changed().values():
+            self.table.put(each, "lan", self.now)
+
+
+def test_a_reserved_name_stays_at_its_address_while_the_host_is_there() -> None:
+    network = ReservedNetwork()
+    for address in (CABLE, RADIO, CABLE, RADIO):
+        network.renew(address)
+        assert network.holder_after(1) == network.holder_after(100) == CABLE
+    assert network.table.take_refusals() == []
+    network.present.remove(CABLE)
+    assert network.holder_after(PRESENT_FOR_S + 1) == RADIO
+    network.renew(CABLE)
+    assert network.holder_after(1) == CABLE
+
+
+def test_a_reserved_address_without_a_lease_has_the_name_once_it_answers() -> None:
+    network = ReservedNetwork()
+    network.renew(RADIO)
+    network.table.resolve()
+    assert list(network.table.names) == [RADIO]
+    assert network.holder_after(100) == RADIO
+    network.present.add(CABLE)
+    assert network.holder_after(ABSENT_FOR_S) == CABLE
 
 
 def test_one_probe_serves_all_who_ask() -> None:

@@ -295,12 +295,22 @@ class Replies4(Component):
         forced: tuple[int, ...] = ()
         selects_subnet = c.OPT_SUBNET_SELECTION in client_options and self._context.config.policy.subnet_selection
         fqdn_policy = self._context.config.fqdn_policy
-        # Most replies have only configured options. These four cases add options that depend on the request.
-        if c.OPT_FQDN in client_options or selects_subnet or is_rapid or _asks_for_name(request, fqdn_policy):
-            answers = _options_in_response(
-                request, policy, fqdn_policy, is_rapid=is_rapid, selects_subnet=selects_subnet
-            )
-            reply_options = {**options, **answers}
+        # A client beside the reserved address, such as a container with its host's MAC address, is not that host.
+        is_guest = policy.reserved is not None and policy.reserved != (address or request.ciaddr)
+        has_name_option = c.OPT_FQDN in client_options or _asks_for_name(request, fqdn_policy)
+        # Most replies have only configured options. In these cases the options depend on the request.
+        if has_name_option or selects_subnet or is_rapid or is_guest:
+            adapted = dict(options)
+            reserved_name = b"" if policy.reservation is None else policy.reservation.hostname
+            if is_guest and reserved_name:
+                adapted.pop(c.OPT_HOSTNAME, None)
+                reserved_name = b""
+            _add_names(adapted, request, policy, fqdn_policy, reserved_name)
+            if selects_subnet:  # RFC 3011 2
+                adapted[c.OPT_SUBNET_SELECTION] = client_options[c.OPT_SUBNET_SELECTION]
+            if is_rapid:  # RFC 4039 4
+                adapted[c.OPT_RAPID_COMMIT] = b""
+            reply_options = adapted
             forced = options.forced  # the options that are sent unrequested; a plain dict does not carry them
         omitted: list[int] = []  # receives the options that do not fit into the reply
         payload = build_reply(
@@ -403,21 +413,14 @@ def _asks_for_name(request: Message, fqdn_policy: FqdnPolicy) -> bool:
     return is_published and c.OPT_HOSTNAME in request.options.get(c.OPT_PARAMETER_LIST, b"")
 
 
-def _options_in_response(
-    request: Message, policy: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, selects_subnet: bool
-) -> dict[int, bytes]:
-    """Build the options for names (RFC 4702 4), subnet selection (RFC 3011 2) and Rapid Commit (RFC 4039 4)."""
-    answers: dict[int, bytes] = {}
-    returns_client_name = _asks_for_name(request, fqdn_policy) and c.OPT_HOSTNAME not in policy.options
+def _add_names(
+    options: dict[int, bytes], request: Message, policy: ClientPolicy, fqdn_policy: FqdnPolicy, reserved_name: bytes
+) -> None:
+    """Add the options that tell a client its name (RFC 4702 4)."""
+    returns_client_name = _asks_for_name(request, fqdn_policy) and c.OPT_HOSTNAME not in options
     if returns_client_name and (label := fqdn_policy.label(request.name)):
         has_nul = request.options.get(c.OPT_HOSTNAME, b"").endswith(b"\0")
-        answers[c.OPT_HOSTNAME] = label + b"\0" if has_nul else label
+        options[c.OPT_HOSTNAME] = label + b"\0" if has_nul else label
     fqdn = request.fqdn
     if fqdn is not None:
-        reserved_name = policy.reservation.hostname if policy.reservation is not None else b""
-        answers[c.OPT_FQDN] = fqdn_policy.reply(fqdn, policy.domain, request.name, reserved_name)
-    if selects_subnet:
-        answers[c.OPT_SUBNET_SELECTION] = request.options[c.OPT_SUBNET_SELECTION]
-    if is_rapid:
-        answers[c.OPT_RAPID_COMMIT] = b""
-    return answers
+        options[c.OPT_FQDN] = fqdn_policy.reply(fqdn, policy.domain, request.name, reserved_name)

@@ -112,7 +112,8 @@ def _as_leases(host: Reservation, prefixes: Sequence[Prefix]) -> list[NamedLease
         identifiers = (*host.client_ids, *(DUID_PREFIX + duid for duid in host.duids), label.encode())
         mac = bytes(6)
         client_id = identifiers[0]
-    return [NamedLease(each, label, mac, client_id, is_configured=True) for each in reserved_addresses(host, prefixes)]
+    addresses = reserved_addresses(host, prefixes)
+    return [NamedLease(each, label, mac, client_id, is_configured=True, is_reserved_address=True) for each in addresses]
 
 
 def reserved_addresses(host: Reservation, prefixes: Sequence[Prefix]) -> list[int]:

@@ -1,8 +1,9 @@
 """Assign each host name to one client when several request it. Such a name is *contested*.
 
-A reservation wins. Otherwise the client that used the name first wins, with its most recently renewed lease. If that
-client no longer answers probes, it is *absent*, and comes last until it answers or renews. One node sends the probes
-and shares the result. Only IPv4 addresses are probed.
+A reservation wins: with its own address while the host is there, else with the host's most recently renewed lease.
+Otherwise the client that used the name first wins, with its most recently renewed lease. If that client no longer
+answers probes, it is *absent*, and comes last until it answers or renews. One node sends the probes and shares the
+result. Only IPv4 addresses are probed.
 
 Each node observes the times of first use and renewal by itself, and sends its peers the times of its winners, as
 *rankings*. A node keeps the earliest first use and the latest renewal that it hears of, so all nodes agree on the
@@ -34,6 +35,7 @@ SETTLE_S = 10.0  # after an ACK, in which a client checks its new address and do
 PRESENT_FOR_S = 30.0  # until a holder that answered is probed again
 ABSENT_FOR_S = 300.0  # likewise for one that did not; most clients renew when they return
 _NO_FQDN_FLAGS = -1  # as if the client had sent no option 81
+_RESERVED_ADDRESS, _RESERVED_HOST = -2, -1  # ranks before any time of first use
 _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 
@@ -82,7 +84,7 @@ class _Candidate:
         if ours.reach == theirs.reach:
             return False
         has_same_id = bool(ours.client_id) and _identifier(ours) == _identifier(theirs)
-        has_same_mac = (ours.holder_mac or ours.mac) == (theirs.holder_mac or theirs.mac)
+        has_same_mac = self.current_mac == other.current_mac
         if has_same_id or has_same_mac:
             return True
         if ours.is_configured or theirs.is_configured:  # a name that a client chose proves no link to a reservation
@@ -96,22 +98,35 @@ class _Candidate:
         return result is not None and not result.is_present and result.probed_at > self.lease.renewed_at
 
     @property
+    def is_probed(self) -> bool:
+        """Whether the lease's rank depends on probes. A reserved name never passes to another host."""
+        return not self.lease.is_ipv6 and (self.lease.is_reserved_address or not self.lease.is_configured)
+
+    @property
+    def current_mac(self) -> bytes:
+        """The MAC address that the client uses, of the several that a reservation may list."""
+        return self.lease.holder_mac or self.lease.mac
+
+    @property
     def heard_at(self) -> float:
         """When the client last renewed or answered a probe."""
         result = self.presence
         return max(self.lease.renewed_at, result.probed_at if result is not None and result.is_present else -math.inf)
 
     def seniority(self) -> _Order:
-        """Return a sort key, lowest first: a reservation, then the earliest first use, then the latest renewal.
+        """Return a sort key, lowest first: the reserved address, its host, the earliest first use, the latest renewal.
 
         A renewal decides only among one host's leases, or two clients that came together would swap the name for ever.
         """
         if self.lease.is_configured:
-            return -1, b"", -self.renewed_at_s, self.lease.address
+            return _RESERVED_ADDRESS if self.is_probed else _RESERVED_HOST, b"", -self.renewed_at_s, self.lease.address
         return self.first_seen_ms, self.host, -self.renewed_at_s, self.lease.address
 
     def precedence(self) -> _Order:
         """Return the sort key that decides who gets the name: as :meth:`seniority`, but an absent client is last."""
+        was_seen = bool(self.lease.holder_mac) or self.presence is not None  # a host may have set its address by hand
+        if self.lease.is_configured and (self.is_absent or not was_seen):
+            return _RESERVED_HOST, b"", -self.renewed_at_s, self.lease.address
         return (math.inf, b"", -self.renewed_at_s, self.lease.address) if self.is_absent else self.seniority()
 
 
@@ -240,13 +255,13 @@ class NameTable:
         for contenders in chain.from_iterable(self._contenders.values()):
             last_arrival = max(each.arrived_at for each in contenders)
             for candidate in contenders:
-                lease = candidate.lease
                 settled_at = candidate.lease.renewed_at + SETTLE_S
                 # An older result does not count. The holder must also have answered since the newest contender came.
                 since = now - ABSENT_FOR_S if candidate.is_absent else max(now - PRESENT_FOR_S, last_arrival)
-                is_probed = not lease.is_configured and not lease.is_ipv6  # a reserved name stays while its host is off
-                if is_probed and now >= settled_at:
-                    query = PresenceQuery(Address(lease.address), lease.mac, max(since, settled_at))
+                if candidate.is_probed and now >= settled_at:
+                    query = PresenceQuery(
+                        Address(candidate.lease.address), candidate.current_mac, max(since, settled_at)
+                    )
                     yield query, candidate.presence
                 if not candidate.is_absent:  # this is the holder; those behind it do not matter
                     break
@@ -254,7 +269,7 @@ class NameTable:
     def note_presence(self, result: Presence) -> None:
         """Record whether a client answered a probe."""
         candidate = self._candidates.get(result.address)
-        if candidate is not None and candidate.lease.mac == result.mac and not candidate.lease.is_configured:
+        if candidate is not None and candidate.current_mac == result.mac and candidate.is_probed:
             candidate.presence = result
             self._dirty_labels.add(candidate.lease.label)
 
@@ -355,8 +370,8 @@ class NameTable:
     def _record_refusals(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
         """Record a refusal for each of the ``others`` that asked for ``name`` before its holder was last heard."""
         for other in others:
-            # An equal time of first use means another lease of the same client, which is no refusal.
-            is_refused = holder.heard_at >= other.arrived_at and holder.first_seen_ms != other.first_seen_ms
+            is_same_client = holder.first_seen_ms == other.first_seen_ms or holder.current_mac == other.current_mac
+            is_refused = holder.heard_at >= other.arrived_at and not is_same_client
             if is_refused and not other.is_absent and not other.is_refusal_reported:
                 other.is_refusal_reported = True
                 self._refusals.append(Refusal(name, other.lease, holder.lease))

@@ -3,7 +3,7 @@
 import pytest
 
 from ddhcp.core import Pool
-from ddhcp.core.policy import Limits, Policy
+from ddhcp.core.policy import Limits, Policy, Reservation
 from ddhcp.dhcp import constants as c
 from support.segment import SERVER, Segment, address, discover, mac, request
 
@@ -29,6 +29,22 @@ def test_containers_behind_one_hardware_address_have_an_address_each():
     got = [segment.lease(1)] + [segment.lease(1, o61=b"\0box%d" % n) for n in range(40)]
     assert len(set(got)) == 41
     assert segment.lease(1, o61=b"\0box7") == got[8]
+
+
+def test_a_container_is_not_told_the_reserved_name_of_its_host():
+    host = Reservation(hardware_addresses=(mac(1),), address=LARGE.prefix + 100, hostname=b"nas")
+    segment = Segment(Policy(reservations=(host,)), pool=LARGE)
+    assert segment.lease(1) == host.address
+    segment.answers_for = lambda asked: mac(1) if asked == host.address else None
+    guest = segment.lease(1, o61=b"\0box")
+    fqdn = b"\0\0\0box"
+    of_host = segment.ask(request(1, ciaddr=host.address, o81=fqdn), source=host.address)
+    assert of_host.message.options[c.OPT_HOSTNAME] == b"nas"
+    assert b"nas" in of_host.message.options[c.OPT_FQDN]
+    for sent in ({}, {"o81": fqdn}):
+        ack = segment.ask(request(1, ciaddr=guest, o61=b"\0box", **sent), source=guest)
+        assert ack.kind == c.ACK
+        assert not any(b"nas" in value for value in ack.message.options.values())
 
 
 def test_a_machine_with_a_new_identifier_at_each_start_always_gets_an_address():
@@ -89,6 +105,21 @@ def test_two_active_hosts_with_one_identifier_get_separate_addresses():
             ack = segment.ask(request(client, ciaddr=bound, o61=SHARED), source=bound)
             assert (ack.kind, ack.address) == (c.ACK, bound)
     assert len(segment.logged("client-id-shared")) == 1
+
+
+@pytest.mark.parametrize("reserved", [(1, 2), (1,), (2,)])
+def test_clones_that_a_reservation_tells_apart_keep_their_leases(reserved):
+    """They start together, so neither answers a probe."""
+    hosts = tuple(Reservation(hardware_addresses=(mac(n),), address=LARGE.prefix + 100 + n) for n in reserved)
+    segment = Segment(Policy(reservations=hosts), pool=LARGE)
+    bound = {}
+    for client in (1, 2):
+        bound[client] = segment.ask(discover(client, o61=SHARED), wait_s=1).address
+        assert segment.ask(request(client, o50=bound[client], o54=SERVER, o61=SHARED)).kind == c.ACK
+    for client in (1, 2, 1):
+        assert segment.ask(request(client, ciaddr=bound[client], o61=SHARED), source=bound[client]).kind == c.ACK
+        segment.pass_time(10)
+        assert sorted(holders(segment)) == sorted(bound.values())
 
 
 def test_a_cloned_host_gets_a_nak_for_the_originals_address():
