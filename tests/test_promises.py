@@ -250,9 +250,10 @@ def test_a_database_of_the_sixth_release_loads_completely(dump: str, tmp_path: P
         assert found.node.has_resigned == (dump == "store-stopped.sql")
         (partner,) = found.peers
         assert (partner.name, partner.is_down) == ("cellar" if is_survivor else "attic", is_survivor)
-        assert (partner.served_until is not None) == is_survivor
+        ledger = read_ledger(found.node.ledger, found.node.address, found.node.ledger_at)
+        assert (ledger is not None) == is_survivor
         lost_at = {x.lost_at for each in found.replica_sets for x in each.members if x.node == partner.address}
-        assert lost_at == {partner.served_until}
+        assert list(lost_at) == [pytest.approx(ledger.present(partner.address).loss.at, abs=0.01) if ledger else None]
         assert contents.skipped == 0
 
 

@@ -33,7 +33,7 @@ from ddhcp.core.state.ledger_encoding import read_ledger
 from ddhcp.store.database import SqliteStore
 store = SqliteStore(pathlib.Path(sys.argv[1]))
 found = store.load()
-assert read_ledger(found.node.ledger, b"", 0.0) and not hasattr(found.peers[0], "terms")
+assert read_ledger(found.node.ledger, b"", 0.0) and found.peers[0].terms
 store.commit([SavePeer(dataclasses.replace(found.peers[0], name="renamed"))])
 store.close()
 """
@@ -58,8 +58,9 @@ def restart(path: Path, *effects: f.StoreEffect, pool: Pool = POOL) -> Start:
 
 
 def test_failover_state_is_saved_replaced_and_deleted(path: Path) -> None:
-    found = restart(path, f.SaveReplicaSet(REPLICAS), f.SaveNode(NODE), f.SavePeer(PEER))
-    assert found == Start(peers=(PEER,), replica_sets=(REPLICAS,), node=NODE)
+    node = replace(NODE, ledger=write_ledger(Ledger(b""), NODE.address, 0.0))
+    found = restart(path, f.SaveReplicaSet(REPLICAS), f.SaveNode(node), f.SavePeer(PEER))
+    assert found == Start(peers=(PEER,), replica_sets=(REPLICAS,), node=node)
     smaller = replace(REPLICAS, members=REPLICAS.members[1:])
     assert restart(path, f.SaveReplicaSet(smaller)).replica_sets == (smaller,)
     assert restart(path, f.ForgetReplicaSet(3)).replica_sets == ()

@@ -17,7 +17,6 @@ from ..primitives.identifiers import Address, BlockIndex, NodeIdentity
 from .records import (
     StoredBlock,
     StoredClaim,
-    StoredHost,
     StoredLease,
     StoredNode,
     StoredPast,
@@ -219,15 +218,8 @@ class SaveNode:
 
 
 @dataclass(slots=True, frozen=True)
-class SaveHost:
-    """Insert or replace a shared reservation in the lease store, keyed by hardware address."""
-
-    host: StoredHost
-
-
-@dataclass(slots=True, frozen=True)
 class ForgetHost:
-    """Delete the shared reservation of ``mac`` from the lease store."""
+    """Delete a reservation from the lease store, once it has moved to the shared configuration."""
 
     mac: bytes
 
@@ -324,8 +316,8 @@ class Stopped:
 
 Key = tuple[str, int | bytes | StoredPast | None]  # identifies a row: its table, and an index, address or entry
 StoreEffect = (
-    SaveBlock | ForgetBlock | SaveLease | ForgetLease | SaveClaim | ForgetClaim | SavePeer | ForgetPeer | SaveHost
-    | ForgetHost | SavePast | SaveReplicaSet | ForgetReplicaSet | SaveNode
+    SaveBlock | ForgetBlock | SaveLease | ForgetLease | SaveClaim | ForgetClaim | SavePeer | ForgetPeer | ForgetHost
+    | SavePast | SaveReplicaSet | ForgetReplicaSet | SaveNode
 )  # fmt: skip
 Effect = (
     SendMulticast | SendUnicast | SendDhcp | ProbeAddress | AskRegistry | StoreEffect | ProlongLease | RunHook | Log
@@ -353,8 +345,6 @@ def key_of(effect: StoreEffect) -> Key:
         return "replica_set", effect.index
     if isinstance(effect, SaveNode):
         return "node", 0
-    if isinstance(effect, SaveHost):
-        return "host", effect.host.mac
     if isinstance(effect, ForgetHost):
         return "host", effect.mac
     if isinstance(effect, SavePast):  # history entries never supersede each other

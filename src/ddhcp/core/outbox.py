@@ -35,7 +35,6 @@ from .effects import (
     RunHook,
     SaveBlock,
     SaveClaim,
-    SaveHost,
     SaveLease,
     SaveNode,
     SavePast,
@@ -56,8 +55,8 @@ _GRANTED_HOOKS: Final = ("lease", "lease6")
 _NOTIFICATIONS: Final = (Log, RunHook)
 _OTHER_DATAGRAMS: Final = (SendUnicast, SendMulticast)
 _STORE_EFFECTS: Final = (
-    SaveBlock, ForgetBlock, SaveLease, ForgetLease, SaveClaim, ForgetClaim, SavePeer, ForgetPeer, SaveHost,
-    ForgetHost, SavePast, SaveReplicaSet, ForgetReplicaSet, SaveNode,
+    SaveBlock, ForgetBlock, SaveLease, ForgetLease, SaveClaim, ForgetClaim, SavePeer, ForgetPeer, ForgetHost,
+    SavePast, SaveReplicaSet, ForgetReplicaSet, SaveNode,
 )  # fmt: skip
 
 

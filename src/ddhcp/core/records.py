@@ -46,8 +46,6 @@ class StoredPeer:
     ``silent_s``: for how long this node has listened for the peer in vain.
     ``sequence``: the latest value of its commit counter; a lower one later reveals a lost or rolled-back store.
     ``takeover_rank``: how far it has gone in serving alone while it did not hear this node; 0 after a synchronisation.
-    ``protected_until``: written by versions before 0.7: when its last lease ends that this node does not know.
-    ``served_until``: written by version 0.6: when it can last have granted such a lease.
     ``terms``: the encoded lease times of a mesh node; b"" if unknown.
     """
 
@@ -62,9 +60,7 @@ class StoredPeer:
     silent_s: float = 0.0
     sequence: int = 0
     has_resigned: bool = False
-    protected_until: float | None = None
     retired_at: float | None = None
-    served_until: float | None = None
     takeover_rank: int = 0
     terms: bytes = b""
 
@@ -229,22 +225,6 @@ class StoredLease:
         self.released_at = released_at
         self.stamp = stamp
         self.peer_stamps = peer_stamps
-
-
-@dataclass(slots=True, frozen=True)
-class StoredHost:
-    """A swarm-wide reservation for the device with ``mac`` (6 bytes).
-
-    ``address``: None for a dynamic one. ``name``: b"" to use the client's own. ``is_removed`` marks a tombstone. Of two
-    entries, the higher ``version`` wins, then the higher ``author`` (an 8-byte node id).
-    """
-
-    mac: bytes
-    address: Address | None
-    name: bytes
-    version: int
-    author: bytes
-    is_removed: bool = False
 
 
 @dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path

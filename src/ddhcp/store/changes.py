@@ -24,7 +24,6 @@ from ..core.effects import (
     Key,
     SaveBlock,
     SaveClaim,
-    SaveHost,
     SaveLease,
     SaveNode,
     SavePast,
@@ -36,7 +35,6 @@ from ..core.effects import (
 from ..core.records import (
     StoredBlock,
     StoredClaim,
-    StoredHost,
     StoredLease,
     StoredMember,
     StoredNode,
@@ -91,9 +89,6 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         return "claim", claim.index, claim.owner_id, claim.owner, claim.closed_until
     if isinstance(effect, SavePeer):
         return "peer", *_peer_values(effect.peer)
-    if isinstance(effect, SaveHost):
-        host = effect.host
-        return "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed
     if isinstance(effect, SaveNode):
         return "node", *_node_values(effect.node)
     if isinstance(effect, SaveReplicaSet):
@@ -125,8 +120,6 @@ def unpack(data: bytes) -> list[StoreEffect]:
             effects.append(SaveClaim(StoredClaim(*values)))
         elif tag == "peer":
             effects.append(SavePeer(StoredPeer(*values)))
-        elif tag == "host":
-            effects.append(SaveHost(StoredHost(*values)))
         elif tag == "node":
             effects.append(SaveNode(StoredNode(*values)))
         elif tag == "replica_set":
@@ -211,13 +204,9 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
         _insert(
             db, "peer", peer.address, peer.node_id, until, name, peer.partner_address, peer.is_down, peer.locator,
             peer.capabilities, peer.silent_s, peer.sequence, peer.has_resigned,
-            shifted(peer.protected_until, to_wall), shifted(peer.retired_at, to_wall),
-            shifted(peer.served_until, to_wall), peer.takeover_rank,
+            None, shifted(peer.retired_at, to_wall), None, peer.takeover_rank,  # None: see migrations/losses.py
         )  # fmt: skip
         _save_terms(db, peer.address, peer.terms)
-    elif isinstance(effect, SaveHost):
-        host = effect.host
-        _insert(db, "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed)
     elif isinstance(effect, SaveNode):
         node = effect.node  # the table has one row, with the key 1
         _insert(

@@ -15,7 +15,6 @@ from ..core.events import Start
 from ..core.records import (
     StoredBlock,
     StoredClaim,
-    StoredHost,
     StoredLease,
     StoredMember,
     StoredNode,
@@ -23,7 +22,10 @@ from ..core.records import (
     StoredReplicaSet,
 )
 from ..primitives.identifiers import MAX_SLOT, NodeIdentity
+from ..system.clock import boot_time
 from .lease_rows import read_leases
+from .migrations.hosts import StoredHost, read_hosts
+from .migrations.losses import with_losses
 from .pool_change import BlockKeys
 
 # A third value of the column is_covered, which otherwise applies only to members that are down. It marks a live member
@@ -49,7 +51,7 @@ where first_address between 0 and {MAX_SLOT}
 """
 _VALID_PEERS = """
 select address, node_id, known_until, name, partner_address, is_down, locator, capabilities, silent_s, sequence,
-    has_resigned, protected_until, retired_at, served_until, takeover_rank
+    has_resigned, retired_at, takeover_rank
 from peer
 where typeof(address) = 'blob' and length(address) = 16
     and typeof(node_id) = 'blob' and length(node_id) = 8
@@ -59,18 +61,10 @@ where typeof(address) = 'blob' and length(address) = 16
     and typeof(locator) = 'blob' and length(locator) in (0, 16) and typeof(capabilities) = 'integer'
     and typeof(silent_s) = 'real' and silent_s between 0 and 1e11
     and typeof(sequence) = 'integer' and sequence between 0 and 4294967295 and has_resigned in (0, 1)
-    and (protected_until is null or typeof(protected_until) = 'real' and abs(protected_until) < 1e11)
     and (retired_at is null or typeof(retired_at) = 'real' and abs(retired_at) < 1e11)
-    and (served_until is null or typeof(served_until) = 'real' and abs(served_until) < 1e11)
     and typeof(takeover_rank) = 'integer'
 """
 _VALID_PEER_TERMS = "select address, terms from peer_terms where typeof(terms) = 'blob'"
-_VALID_HOSTS = """
-select mac, address, name, version, author, is_removed from host
-where typeof(mac) = 'blob' and length(mac) = 6 and (address is null or address between 0 and 4294967295)
-    and typeof(name) = 'blob' and length(name) < 256 and typeof(version) = 'integer' and version >= 0
-    and typeof(author) = 'blob' and length(author) = 8 and is_removed in (0, 1)
-"""
 _VALID_NODE = """
 select address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, forgotten_until, ledger, ledger_at
 from node
@@ -152,15 +146,12 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
     ]
     terms = dict(db.execute(_VALID_PEER_TERMS)) if has_peer_terms(db) else {}
     contents.peers = [_read_peer(row, terms.get(row[0], b""), to_boot) for row in db.execute(_VALID_PEERS)]
-    contents.hosts = [
-        StoredHost(mac, address, name, version, author, bool(is_removed))
-        for mac, address, name, version, author, is_removed in db.execute(_VALID_HOSTS)
-    ]
+    contents.hosts = read_hosts(db)
     contents.replica_sets = _read_replica_sets(db, keys, to_boot)
     for row in db.execute(_VALID_NODE):
         address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, until, ledger, ledger_at = row
         alive_at = shifted(alive_at, to_boot)
-        contents.node = StoredNode(
+        node = StoredNode(
             address,
             node_id,
             sequence,
@@ -172,6 +163,7 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
             ledger,
             ledger_at + to_boot if ledger else 0.0,
         )
+        contents.node = with_losses(db, node, contents.peers, to_boot, boot_time())
     rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)
     lists = (contents.blocks, contents.leases, contents.claims, contents.peers, contents.hosts, contents.replica_sets)
     valid = sum(len(valid_rows) for valid_rows in lists) + (contents.node is not None) + (read_clock(db) is not None)
@@ -191,11 +183,10 @@ def has_peer_terms(db: sqlite3.Connection) -> bool:
 
 def _read_peer(row: tuple[Any, ...], terms: bytes, to_boot: float) -> StoredPeer:
     address, node_id, until, name, partner_address, is_down, locator, capabilities, silent_s, sequence = row[:10]
-    has_resigned, protected_until, retired_at, served_until, takeover_rank = row[10:]
+    has_resigned, retired_at, takeover_rank = row[10:]
     return StoredPeer(
         address, node_id, until + to_boot, name.decode(errors="replace"), partner_address, bool(is_down), locator,
-        capabilities, silent_s, sequence, bool(has_resigned), shifted(protected_until, to_boot),
-        shifted(retired_at, to_boot), shifted(served_until, to_boot), takeover_rank, terms,
+        capabilities, silent_s, sequence, bool(has_resigned), shifted(retired_at, to_boot), takeover_rank, terms,
     )  # fmt: skip
 
 

@@ -29,10 +29,10 @@ from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
 from .history_writer import END_OPEN_PERIODS, HistoryWriter
 from .lease_rows import insert_leases
+from .migrations.formats import upgrade
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
 from .rescue import rescue
-from .schema import APPLICATION_ID, MIGRATIONS, WIDE_SLOTS_SINCE
-from .wide_slots import widen_slots
+from .schema import APPLICATION_ID, MIGRATIONS
 
 EARLIEST_PLAUSIBLE_S = 1_700_000_000.0  # in 2023; an earlier wall clock has not been set since boot
 MAX_CLOCK_ERROR_S = 1.0  # smaller wall-clock steps are ignored
@@ -433,13 +433,7 @@ class SqliteStore:
             )
         if version == len(MIGRATIONS):
             return False
-        steps = "".join(MIGRATIONS[version:])
-        db.executescript(
-            f"begin; {steps} pragma application_id = {APPLICATION_ID}; pragma user_version = {len(MIGRATIONS)};"
-        )
-        if 0 < version < WIDE_SLOTS_SINCE:
-            widen_slots(db, pool)
-        db.execute("commit")
+        upgrade(db, version, pool)
         return bool(version == 0)
 
     # --- time -----------------------------------------------------------------------------------

@@ -99,7 +99,7 @@ MIGRATIONS = (
     alter table node add column alive_at real;
     alter table node add column has_resigned integer not null default 0;
     """,
-    "",  # the tables stay, and wide_slots.py rewrites their rows
+    "",  # the tables stay, and migrations/wide_slots.py rewrites their rows
     """
     alter table lease add column stamp integer not null default -1;
     alter table lease add column peer_stamps blob not null default x'';
@@ -112,6 +112,5 @@ MIGRATIONS = (
     alter table node add column ledger_at real not null default 0.0;
     """,
 )
-# The first write to this table creates it. A migration would keep version 0.7 from opening the store.
+# The first write to this table creates it.
 PEER_TERMS = "create table if not exists peer_terms (address blob primary key, terms blob not null) without rowid"
-WIDE_SLOTS_SINCE = 9  # the first format in which the numbers that stand for IPv6 addresses have more than 32 bits

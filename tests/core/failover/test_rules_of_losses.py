@@ -4,7 +4,7 @@ from math import inf
 
 import pytest
 
-from ddhcp.core.records import StoredMember, StoredNode, StoredPeer
+from ddhcp.core.records import StoredMember, StoredNode
 from ddhcp.core.state.lease import SELF
 from ddhcp.core.state.ledger import GUESSED, IN_DOUBT, MAX_ROWS, NOTHING_MISSING, WITNESSED, Ledger, Loss
 from ddhcp.core.state.ledger_encoding import write_ledger
@@ -509,28 +509,3 @@ def test_a_restart_keeps_the_ledger_and_puts_no_loss_into_the_future(now, lost_a
     node.losses.restore(stored, now)
     assert node.losses.ends_at(A) == end(lost_at, LEAD_S)
     assert (node.ledger.agreed, node.ledger.reserved_at) == ({LONGEST: 60}, {ADDRESS: lost_at})
-
-
-@pytest.mark.parametrize(
-    ("gone_at", "known_until", "fields", "loss"),
-    [
-        (inf, NOW, {}, None),
-        (NOW, NOW, {}, Loss(NOW - 103.5, certainty=WITNESSED)),
-        (NOW, NOW, {"served_until": NOW - 5}, Loss(NOW - 103.5, certainty=WITNESSED)),
-        (NOW, NOW + 53.5, {}, Loss(NOW - 50, certainty=IN_DOUBT)),
-        (NOW, NOW + 500, {}, Loss(NOW, certainty=IN_DOUBT, lacks_copy=True)),
-        (NOW, NOW + 50, {"served_until": EARLIER}, Loss(EARLIER, certainty=IN_DOUBT, lacks_copy=True)),
-        (inf, EARLIER, {"served_until": EARLIER, "protected_until": NOW + 500}, Loss(EARLIER, EARLIER, IN_DOUBT)),
-    ],
-)
-def test_an_upgrade_derives_a_loss_from_the_end_of_its_wait(gone_at, known_until, fields, loss):
-    """The lead time is 103.5 s with its margin."""
-    node = tables()
-    stored = StoredPeer(A, bytes(8), known_until, **fields)
-    node.losses.restore_older_loss(filled(node.peers.pin(B), gone_at=gone_at), stored, NOW)  # no partner
-    assert node.ledger.rows == {}
-    for now in (NOW, NOW + 1000):
-        node.losses.restore_older_loss(partner(node, A, gone_at=gone_at), stored, now)
-    assert [(verdict(x.loss), x.is_partner) for x in node.ledger.rows.values()] == (
-        [(verdict(loss), True)] if loss else []
-    )

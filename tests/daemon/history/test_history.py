@@ -15,11 +15,11 @@ import pytest
 
 from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
-from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
+from ddhcp.core.effects import HeardMemo, SavePast, StoreEffect
 from ddhcp.core.ipv6.holder import holder_key
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.ipv6.slots import slot_of
-from ddhcp.core.records import StoredHost, StoredLease, StoredPast
+from ddhcp.core.records import StoredLease, StoredPast
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.cluster.history_exchange import HistoryExchange
@@ -123,7 +123,6 @@ def test_a_peer_of_an_earlier_version_copies_unix_times_and_no_end_marks(tmp_pat
 def test_history_changes_round_trip_to_the_writer() -> None:
     effects: list[StoreEffect] = [
         SavePast(StoredPast(ADDRESS, PHONE, 1, 2, b"a", b"b", b"c", b"d", 0.5, True), 0), SavePast(None, math.inf),
-        SaveHost(StoredHost(PHONE, None, b"x", 1, bytes(8), is_removed=True)),
     ]  # fmt: skip
     assert unpack(pack(effects)) == effects
 
@@ -150,13 +149,12 @@ def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
     with closing(sqlite3.connect(path)) as db, db:
         db.executescript(f"{''.join(MIGRATIONS[:4])} pragma application_id = {APPLICATION_ID}; pragma user_version = 4")
         db.execute("insert into lease values (?, x'01', zeroblob(16), 'leased', 1.0, x'', 0, 0.0)", (ADDRESS,))
-    host = StoredHost(PRINTER, ADDRESS, b"printer", 7, b"author12")
     store = SqliteStore(path)
     assert [row.address for row in store.load().leases] == [ADDRESS]
-    store.commit([SaveHost(host), seen(100)])
+    store.commit([seen(100)])
     store.close()
     found = load_store(path)
-    assert (found.hosts, found.skipped, found.has_history) == ([host], 0, True)
+    assert (found.skipped, found.has_history) == (0, True)
     with closing(sqlite3.connect(path)) as db:
         assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (11,)
 

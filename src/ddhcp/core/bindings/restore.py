@@ -64,8 +64,8 @@ class Restorer(Component):
         self._leases.end_restoring()
         for replicas in self._replica_sets.all():
             if replicas.index not in sets and event.peers and not self._leases.is_unused(replicas.index):
-                # The store of an older version, whose replicas renewed leases without being recorded. The placeholder
-                # NOBODY stands for them as a member that has just gone down, so that their renewals are waited out.
+                # The store lacks the block's replica set, so unknown replicas may have renewed its leases. NOBODY
+                # stands for them as a member that has just gone down, so that their renewals are waited out.
                 self._replica_sets.update(replicas, StoredMember(NOBODY, 0, DOWN, now))
         if self._table.ours:
             self._context.log(logging.INFO, "resumed", blocks=len(self._table.ours), leases=len(self._leases))

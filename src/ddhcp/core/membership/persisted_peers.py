@@ -123,7 +123,7 @@ class PersistedPeers(Component):
             self._silences_s[row.address] = row.silent_s
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
-        self._partners.restore(peer, row, now)
+        self._partners.restore(peer, row)
         peer.awaited_until = min(row.known_until, now + silence_s(self._context, peer))
         is_stopped = self._partners.is_stopped(peer)
         if row.partner_address and (peer.is_down or is_stopped):

@@ -111,7 +111,7 @@ class ReplicaSet:
 
     def losses(self) -> int:
         """Count the lost replica set members that may have replicated leases of which this node does not know."""
-        # A lost member that is active again has all records. ``NOBODY`` is only a placeholder for older replicas.
+        # A lost member that is active again has all records. ``NOBODY`` is only a placeholder for unknown replicas.
         return sum(
             member.lost_at is not None and member.state != ACTIVE and member.node != NOBODY and not member.is_covered
             for member in self.members.values()

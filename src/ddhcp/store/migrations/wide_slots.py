@@ -10,13 +10,12 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
-from ..core.ipv6.binding import Binding6, read_binding
-from ..core.ipv6.holder import read_holder
-from ..core.ipv6.slots import slot_of
-from ..core.pool import FIRST_SLOT, Pool
-from ..primitives.identifiers import HIGH_HALF, LOW_HALF
-from .narrow_slots import SlotsByLowHalf
-from .pool_change import BLOCK_TABLES, read_pool
+from ...core.ipv6.binding import Binding6, read_binding
+from ...core.ipv6.holder import read_holder
+from ...core.ipv6.slots import slot_of
+from ...core.pool import FIRST_SLOT, Pool
+from ...primitives.identifiers import HIGH_HALF, LOW_HALF
+from ..pool_change import BLOCK_TABLES, read_pool
 
 _NARROW: Final = f"between {FIRST_SLOT} and {LOW_HALF}"  # the SQL test for a slot of the old, 32-bit form
 
@@ -36,14 +35,14 @@ def widen_slots(db: sqlite3.Connection, pool: Pool | None) -> None:
     leased: dict[int, set[int]] = {}  # by the low half of a block: the high halves of its leases
     for (slot,) in db.execute(f"select address from lease where address > {LOW_HALF}"):
         leased.setdefault(slot & LOW_HALF & block_mask, set()).add(slot & HIGH_HALF)
-    configured = SlotsByLowHalf(pool) if pool is not None else None
+    spans = [(first, last) for first, last in pool.more if first > LOW_HALF] if pool is not None else []
 
     def high_halves(low: int) -> set[int]:
         """Return the high halves for an old row: those of its block's leases, else that of the one matching pool."""
         if of_leases := leased.get(low & block_mask):
             return of_leases
-        matches = configured.find(low) if configured is not None else []
-        return {matches[0] & HIGH_HALF} if len(matches) == 1 else set()
+        matches = {first & HIGH_HALF for first, last in spans if first <= first & HIGH_HALF | low <= last}
+        return matches if len(matches) == 1 else set()
 
     for table, key in (("lease", "address"), *((each, "first_address") for each in BLOCK_TABLES)):
         rows = db.execute(f"select * from {table} where typeof({key}) = 'integer' and {key} {_NARROW}").fetchall()

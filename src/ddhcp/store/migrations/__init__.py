@@ -1,0 +1,7 @@
+"""Turn what earlier versions have stored into current rows, so that the core knows no former format.
+
+* ``formats.py`` brings a database to the latest format, in one transaction.
+* ``wide_slots.py`` is its step to format 9.
+* ``losses.py`` gives a store without a ledger one, from the rows of its peers.
+* ``hosts.py`` reads the reservations of version 0.2, which the daemon moves to the shared configuration.
+"""
