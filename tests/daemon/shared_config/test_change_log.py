@@ -12,7 +12,7 @@ import pytest
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.shared_config import change_log
 from ddhcp.daemon.shared_config.change_log import MAX_VERSIONS
-from ddhcp.daemon.shared_config.records import MAX_AHEAD_S, Record, encode
+from ddhcp.daemon.shared_config.records import MAX_AHEAD_S, Record, edit_version_in, encode
 from support.api_host import CONFIG
 from support.cluster import PHONE, POLICY, PRINTER, Cluster, pass_time, reload, reserved, restart, unconfirmed
 
@@ -145,7 +145,7 @@ def test_a_backup_restores_entries_that_build_on_the_nodes_files(cluster: Cluste
 
 def test_a_change_on_an_older_node_is_logged_without_a_user(cluster: Cluster) -> None:
     version = cluster.run(0, "config-set", values={"lease-time": 100}, by="root")["version"]
-    edited = cluster.hosts[1].shared_config.shared.edited({"dhcp.lease-time": "200"}, OTHER, "old", version + 5)
+    edited = cluster.hosts[1].shared_config.shared.edited({"dhcp.lease-time": "200"}, OTHER, "old", edit_version_in(version) + 5)
     cluster.hosts[1].shared_config.merge(edited.records.values)
     pass_time(cluster, 2)
     assert [(entry["by"], entry["node"]) for entry in log(cluster)] == [(None, "old"), ("root", "roof-west")]

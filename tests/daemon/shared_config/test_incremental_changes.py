@@ -131,7 +131,7 @@ def test_a_change_has_the_result_of_a_full_rebuild(seed: int, tmp_path: Path, mo
         changes = dict.fromkeys(node.effective.rejected) if node.effective.rejected else random_changes(rng)
         answers: list[object] = []
         before = node.effective.config.policy.hosts
-        is_local, version = rng.random() < 0.7, node.shared.version + rng.choice((-1, 1, 1))
+        is_local, version = rng.random() < 0.7, node.shared.edit_version + rng.choice((-1, 1, 1))
         records = [Record(key, value, version, "ee" * 8, "peer", 10**9) for key, value in changes.items()]
         for each in (node, rebuilder):
             done = each.edit(lambda _, x=changes: x, Origin()) if is_local else each.merge(records.copy)

@@ -67,13 +67,13 @@ def test_an_edit_on_version_0_3_applies_to_the_whole_host(
     cluster: Cluster, value: str | None, left: set[object]
 ) -> None:
     manager = cluster.hosts[1].shared_config
-    manager.merge(lambda: [Record(f"reservation {MAC}", value, manager.shared.version + 1, "00" * 8)])
+    manager.merge(lambda: [Record(f"reservation {MAC}", value, manager.shared.edit_version + 1, "00" * 8)])
     assert (reserved(cluster) - {(None, "2001:db8:1::9", "")}, manager.inactive()) == (left, {})
 
 
 def test_a_host_keeps_its_ipv4_address_if_its_ipv6_subnet_is_gone(cluster: Cluster) -> None:
     manager = cluster.hosts[1].shared_config
-    manager.merge(lambda: [Record("subnet 2001:db8:1::/64", None, manager.shared.version + 1, "00" * 8)])
+    manager.merge(lambda: [Record("subnet 2001:db8:1::/64", None, manager.shared.edit_version + 1, "00" * 8)])
     assert reserved(cluster) == {(0x0A000007, "", "")}
     assert "[[subnet]]" in manager.inactive()[f"ipv6 reservation {MAC}"]
 

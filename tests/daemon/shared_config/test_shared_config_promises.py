@@ -26,7 +26,7 @@ def test_a_released_file_opens_whole(tmp_path: Path) -> None:
         effective = unstarted_manager(store=tmp_path / "store").effective
         shared, policy = effective.shared, effective.config.policy
         ConfigFile(tmp_path / "store").save(shared)
-        assert (len(shared.records), effective.rejected, shared.version) == (16, {}, 1798100300)
+        assert (len(shared.records), effective.rejected, shared.edit_version) == (16, {}, 1798100300)
         assert reduce(operator.xor, shared.digests) == 0x2EAF8FC1C4590911  # as the release computes them
         assert (effective.config.lease_time_s, effective.config.options[15]) == (3 * 3600, b"lan")
         assert [each.name for each in (*policy.classes, *policy.subnets)] == [

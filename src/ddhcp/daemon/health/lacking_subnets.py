@@ -59,7 +59,7 @@ def _removed(shared: RecordMap, removals: Mapping[str, Record], *, is_failing: b
     else:
         cause = f"a change removed the subnet {networks}"
         cure = "Add a subnet"
-    if removal.version == shared.version:  # a rollback undoes only the latest change
+    if removal.version == shared.edit_version:  # a rollback undoes only the latest change
         remedies = [Remedy(commands.CONFIG_ROLLBACK)]
         way_back = f"undo the change: `{remedies[0]}`"
     else:

@@ -8,12 +8,22 @@ describes. The record's value is the JSON array ``[user, command, {key: [value b
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from .records import CHANGE, Changes, Record, RecordMap, operators_value
+from .field_merge import is_in_force
+from .records import (
+    CHANGE,
+    Changes,
+    Record,
+    RecordMap,
+    configuration_version,
+    edit_version_in,
+    fingerprint_of,
+    operators_value,
+)
 
 MAX_VERSIONS: Final = 50
 MAX_BYTES: Final = 16 << 20  # of all versions together: about 125,000 changed reservations
@@ -75,6 +85,15 @@ def changes_of(shared: RecordMap) -> list[Change]:
     return [Change(record) for record in _newest_first(completed(shared))]
 
 
+def with_versions(shared: RecordMap) -> Iterator[tuple[int, Change]]:
+    """Yield the recorded changes, newest first, each with the version of the configuration just after it."""
+    fingerprint = shared.fingerprint
+    for change in changes_of(shared):
+        yield configuration_version(change.record.version, fingerprint), change
+        for key, (before, after) in change.difference.items():
+            fingerprint ^= fingerprint_of(key, after) ^ fingerprint_of(key, before)
+
+
 def _newest_first(shared: RecordMap) -> list[Record]:
     return sorted(shared.changes.values(), key=lambda record: record.precedence, reverse=True)
 
@@ -98,7 +117,7 @@ def completed(shared: RecordMap) -> RecordMap:
     """
     logged = _newest_first(shared)
     # Edits before the oldest logged one are not added, because later edits have overwritten some of their records.
-    derived = _unlogged_changes(shared, since=logged[-1].version if logged else shared.version)
+    derived = _unlogged_changes(shared, since=logged[-1].version if logged else shared.edit_version)
     newest_first = sorted((*logged, *derived.values()), key=lambda record: record.precedence, reverse=True)
     count = _count_within_limits(newest_first)
     added = [record for record in newest_first[:count] if record.key in derived]
@@ -140,17 +159,21 @@ def _count_within_limits(newest_first: list[Record]) -> int:
 def state_after(shared: RecordMap, version: int) -> RecordMap:
     """Return the entries as they were just after the change ``version``. Raises ValueError if it is not in the log."""
     log = changes_of(shared)
-    if all(change.record.version != version for change in log):
+    edit_version = edit_version_in(version)
+    if all(change.record.version != edit_version for change in log):
         raise ValueError(f"version {version} is not in the change log; list the versions with: ddhcpctl config log")
     past: dict[str, Record] = {}
     # Undo the later changes, newest first, so that each key ends with the value from before the oldest of them.
-    for change in (each for each in log if each.record.version > version):
+    for change in (each for each in log if each.record.version > edit_version):
         past |= {key: Record(key, before, 1, "") for key, (before, _) in change.difference.items()}
     # Across a partition, the author of a later change may not have seen an earlier change, and so logged a wrong
-    # "before". Where a change up to ``version`` has set the key, its "after" therefore counts instead.
-    for change in (each for each in reversed(log) if each.record.version <= version):
-        for key in change.difference.keys() & past.keys():
-            past[key] = Record(key, change.difference[key][1], change.record.version, "")
+    # "before". If that lacks the key's last change up to ``version``, this change's "after" counts instead.
+    earlier = [each for each in reversed(log) if each.record.version <= edit_version]
+    last_changes = {key: change for change in earlier for key in change.difference.keys() & past.keys()}
+    for key, change in last_changes.items():
+        before, after = change.difference[key]
+        value = past[key].value if is_in_force(key, before, after, past[key].value) else after
+        past[key] = Record(key, value, change.record.version, "")
     return RecordMap({**shared.records, **past})
 
 

@@ -65,7 +65,7 @@ export function Text() {
     <//>
     <${Panel}>
       <${Loading} ...${loaded} />
-      ${edited && latest > version && html`
+      ${edited && latest !== undefined && latest !== version && html`
         <p class="warning">Somebody else has changed the configuration meanwhile. Copy your edits, discard them, and make them again.</p>`}
       <div id="text-problems" role="alert">
         ${problems.map(({ line, message }) => html`
