@@ -196,7 +196,7 @@ def test_an_address_has_one_owner_whatever_the_pools_and_block_sizes(etcd: Etcd,
 
 @pytest.mark.slow
 def test_a_claim_that_races_with_another_loses(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
-    read, wanted = etcd.read, ((POOL.index_of(0xAC100000), NOBODY),)  # outside the home prefix: no legacy key
+    read, wanted = etcd.read, ((POOL.index_of(0xAC100000), NOBODY),)
 
     def overtaken(ranges: list[KeyRange]) -> object:
         monkeypatch.undo()
@@ -216,35 +216,26 @@ def test_swarms_list_only_their_own_nodes(etcd: Etcd) -> None:
     assert set(Session(etcd, other, SECOND).handle(AskRegistry(1, 60)).nodes) == {FIRST, SECOND}
 
 
-def claim_as_0_2(etcd: Etcd, index: int, *, is_handover: bool = False) -> bool:
-    """Write the keys that a version 0.2 node at FIRST writes for a block of POOL."""
-    key = f"ddhcp/10.0.0.0/16/blocks/{index}"
-    changes = {key: "10.1.0.1 020000000001", "ddhcp/10.0.0.0/16/nodes/10.1.0.1": "32"}
-    return etcd.commit([] if is_handover else [KeyRange(key)], 0, changes, etcd.grant(60)[0])
-
-
 @pytest.mark.slow
-@pytest.mark.parametrize("pool", [POOL, Pool(0x0A000000, 12, 32)], ids=["same-pool", "larger-pool"])
-def test_versions_exclude_each_other_and_an_upgrade_keeps_its_blocks(etcd: Etcd, pool: Pool) -> None:
-    assert claim_as_0_2(etcd, 1)
-    assert Session(etcd, pool, SECOND).handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY)))).standing == (2,)
-    assert not claim_as_0_2(etcd, 2)
-    upgraded = Session(etcd, pool, FIRST)
-    assert upgraded.handle(AskRegistry(1, 60, ((1, FIRST),))).standing == (1,)
-    upgraded.handle(AskRegistry(2, 60, (), (1,)))
-    assert claim_as_0_2(etcd, 1)
-
-
-@pytest.mark.slow
-def test_a_block_can_be_handed_to_version_0_2(etcd: Etcd) -> None:
-    previous_owner = Session(etcd, POOL, SECOND)
-    previous_owner.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
-    assert all(claim_as_0_2(etcd, index, is_handover=True) for index in (1, 2))
-    result = previous_owner.handle(AskRegistry(2, 60, ((1, SECOND),)))
-    assert (result.standing, set(result.nodes)) == ((), {FIRST, SECOND})
+@pytest.mark.parametrize("pool", [POOL, Pool(0x0A000000, 12, 16)], ids=["same-pool", "other-pool"])
+def test_a_stored_claim_of_version_0_2_is_migrated(etcd: Etcd, pool: Pool) -> None:
+    lease, _ = etcd.grant(60)
+    stored = {"ddhcp/10.0.0.0/16/blocks/1": "10.1.0.1 020000000001", "ddhcp/10.0.0.0/16/nodes/10.1.0.1": "32"}
+    etcd.commit([], 0, stored, lease)
+    claimed, free = pool.index_of(0x0A00003F), pool.index_of(0x0A000040)
+    answer = Session(etcd, pool, SECOND).handle(AskRegistry(1, 60, ((claimed, NOBODY), (free, NOBODY))))
+    assert (answer.standing, [owner for _, _, owner in answer.refused]) == ((free,), [FIRST])
+    assert "ddhcp/blocks/010.000.000.032/32" in etcd.keys_of(lease), "the claim ends when it would have"
     assert Session(etcd, POOL, FIRST).handle(AskRegistry(1, 60, ((1, FIRST),))).standing == (1,)
-    previous_owner.handle(AskRegistry(3, 60))
-    assert [entry.value.split()[0] for entry in etcd.changed("ddhcp/blocks/")[0]] == ["10.1.0.1"]
+
+
+@pytest.mark.slow
+def test_a_former_key_does_not_replace_a_later_claim(etcd: Etcd) -> None:
+    owner = Session(etcd, POOL, SECOND)
+    owner.handle(AskRegistry(1, 60, ((1, NOBODY),)))
+    etcd.commit([], 0, {"ddhcp/10.0.0.0/16/blocks/1": "10.1.0.1 020000000001"}, etcd.grant(60)[0])
+    assert Session(etcd, POOL, FIRST).handle(AskRegistry(1, 60, ((1, FIRST),))).standing == ()
+    assert owner.handle(AskRegistry(2, 60)).standing == (1,)
 
 
 @pytest.mark.slow

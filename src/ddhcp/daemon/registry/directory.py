@@ -1,7 +1,7 @@
 """Register this node in etcd, and list the other nodes, which cannot be found by multicast.
 
-Each node has a key with its IP address in the name and its block size as the value. It writes that key both in the
-current layout and in the "legacy" layout of ddhcp 0.2; see ``keys``.
+Each node has a key with its IP address in the name and its block size as the value. It writes that key both under its
+swarm and under its pool; see ``keys``.
 """
 
 from __future__ import annotations
@@ -36,38 +36,33 @@ class _Listing:
 
 
 class NodeDirectory:
-    """The nodes of one swarm in etcd, including those of version 0.2 with the same pool.
-
-    Methods raise :class:`EtcdError`.
-    """
+    """The nodes in etcd that are of one swarm, or have the same pool. Methods raise :class:`EtcdError`."""
 
     def __init__(self, etcd: Etcd, pool: Pool, address: bytes, swarm: str) -> None:
         self._etcd = etcd
         self._block_size = pool.block_size
         self._name = address_text(address)
-        self._current = _Listing(etcd, keys.nodes_prefix(swarm))
-        self._legacy = _Listing(etcd, keys.legacy_nodes_prefix(pool))
+        self._of_swarm = _Listing(etcd, keys.nodes_prefix(swarm))
+        self._of_pool = _Listing(etcd, keys.pool_nodes_prefix(pool))
 
     def addresses(self) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes in etcd with our block size, as of the last :meth:`update`."""
-        nodes = self._legacy.values | self._current.values
+        nodes = self._of_pool.values | self._of_swarm.values
         own_size = str(self._block_size)
         return tuple(NodeIdentity(parse_address(name)) for name, size in nodes.items() if size == own_size)
 
     def update(self) -> None:
-        """Read the node list from etcd.
-
-        Within one pool all block sizes must be equal, as legacy keys are block indices.
-        """
-        self._current.update()
-        self._legacy.update()
-        for name, size in self._legacy.values.items():
+        """Read the node list from etcd. Within one pool all block sizes must be equal."""
+        self._of_swarm.update()
+        self._of_pool.update()
+        for name, size in self._of_pool.values.items():
             if size != str(self._block_size):
                 raise block_size_error(name, size, self._block_size)
 
     def register(self, lease: int) -> None:
         """Attach this node's keys to an etcd lease. Call :meth:`update` first."""
-        own_entries = {listing.prefix + self._name: str(self._block_size) for listing in (self._current, self._legacy)}
-        if not self._etcd.commit(map(KeyRange, own_entries), self._legacy.revision, own_entries, lease):
+        listings = (self._of_swarm, self._of_pool)
+        own_entries = {listing.prefix + self._name: str(self._block_size) for listing in listings}
+        if not self._etcd.commit(map(KeyRange, own_entries), self._of_pool.revision, own_entries, lease):
             raise EtcdError(f"another node registers as {self._name}; give each its own registry.address")
         self.update()  # check again for a node with another block size that registered at the same moment

@@ -24,16 +24,15 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class KeyRange:
-    """The etcd keys from ``start`` up to but excluding ``end``, or only ``start``. A read returns at most ``limit``."""
+    """The etcd keys from ``start`` up to but excluding ``end``, or only ``start``."""
 
     start: str
     end: str = ""
-    limit: int = 0
 
     @classmethod
-    def below(cls, prefix: str, limit: int = 0) -> KeyRange:
+    def below(cls, prefix: str) -> KeyRange:
         """Return the range of all etcd keys with a prefix."""
-        return cls(prefix, prefix[:-1] + chr(ord(prefix[-1]) + 1), limit)
+        return cls(prefix, prefix[:-1] + chr(ord(prefix[-1]) + 1))
 
     def fields(self) -> dict[str, Any]:
         """Return the key range as etcd request fields."""
@@ -97,7 +96,7 @@ class Etcd:
 
     def read(self, ranges: Sequence[KeyRange]) -> tuple[dict[KeyRange, list[Entry]], int]:
         """Read several etcd key ranges atomically; return their entries and the revision."""
-        reads = [{"request_range": keys.fields() | {"limit": keys.limit}} for keys in ranges]
+        reads = [{"request_range": keys.fields()} for keys in ranges]
         response = self.cluster.call("kv/txn", {"success": reads})
         found = (_entries(each["response_range"]) for each in response["responses"])
         return dict(zip(ranges, found, strict=True)), int(response["header"]["revision"])
