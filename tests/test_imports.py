@@ -11,8 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.process.preload import LIBRARIES
-
 SOURCE = Path(__file__).resolve().parent.parent / "src"
 
 # The pure packages, and the project packages that each may import.
@@ -213,20 +211,18 @@ def test_simulator_and_daemon_do_not_import_each_other(package: str, other: str)
         assert not {r for r in reached if within(r, other)}, module_name(path)
 
 
-def test_every_late_import_of_the_daemon_is_kept_or_preloaded() -> None:
-    """Otherwise the import fails after an upgrade, or once the daemon has dropped its privileges."""
+def test_every_late_import_of_the_daemon_is_kept() -> None:
+    """Otherwise the import fails after an upgrade."""
     command = "import sys, ddhcp.daemon.start; from ddhcp.daemon.process.late_modules import late_modules; "
     command += "print(*sys.modules, *dict(late_modules()))"
-    covered = {*subprocess.check_output([sys.executable, "-c", command], text=True).split(), *LIBRARIES}
+    covered = set(subprocess.check_output([sys.executable, "-c", command], text=True).split())
     before_the_start = {"ddhcp.daemon.main", "ddhcp.daemon.usage"}
     files = {module_name(path): path for path in modules("ddhcp")}
     missed = []
     for name in covered & files.keys() - before_the_start:
-        functions = files[name].read_text().partition("def ")[2]
-        late = re.findall(r"^ +(?:from|import) ([\w.]+)", functions, re.MULTILINE)
         for module, _ in imports(files[name]):
             is_loaded_at_start = within(name, "ddhcp.daemon.http") and within(module, "ddhcp.ctl")
-            if (module in late or module in files) and module not in covered and not is_loaded_at_start:
+            if module in files and module not in covered and not is_loaded_at_start:
                 missed.append(f"{name} imports {module}")
     assert missed == []
 

@@ -24,6 +24,7 @@ from support import releases
 from support.clients6 import PROGRAMS, Client, prefix_of
 from support.daemons6 import PATIENCE_S, SERVERS, TIMERS, api, problems, wait
 from support.ipv6_site import Site, link_local, mac, open_site
+from support.readable_modules import readable_modules
 from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.slow
@@ -204,7 +205,7 @@ def test_an_unprivileged_daemon_follows_a_prefix_that_comes_changes_and_goes(sit
     site.plug(0, 0, "10.1.0.1/24")
     site.run(0, f"ip route add 2001:db8:7000::/56 via fe80::7 dev lan0 proto {PROTOCOL} metric {METRIC}")
     arguments = ("--user", "nobody", "--store", f"{place}/state/leases.sqlite", "-C", f"{place}/run/ddhcp.sock")
-    node = site.mesh.start(0, "-F", str(file), "-L", "-t", "2", *arguments)
+    node = site.mesh.start(0, "-F", str(file), "-L", "-t", "2", *arguments, environment=readable_modules())
     node.socket = place / "run" / "ddhcp.sock"
     wait(node.is_responding, "the daemon")
     assert capabilities(node) == 1 << 10 | 1 << 12 | 1 << 13

@@ -8,8 +8,7 @@ import shutil
 import signal
 import subprocess
 import sys
-import sysconfig
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -19,6 +18,7 @@ from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.nodes import DDHCP
 from ddhcp.testbed.programs import DHCLIENT
 from ddhcp.testbed.waiting import wait_until
+from support.readable_modules import readable_modules
 from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.netns
@@ -100,7 +100,7 @@ def test_startup_errors_are_reported_before_detaching(
 @pytest.mark.slow
 def test_an_unprivileged_daemon_uses_the_default_paths(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh, state, pid_file = make_mesh(1), Path("/var/lib"), Path("/run/ddhcp/ddhcp.pid")
-    environment = {**mesh.network.node_environment(0), "PYTHONPATH": str(SOURCE)}
+    environment = {**mesh.network.node_environment(0), **readable_modules()}
     del environment[RUNTIME_DIR_VARIABLE]
     kernel.mount("tmpfs", str(state), "tmpfs", 0)
     try:
@@ -128,17 +128,6 @@ def test_an_unprivileged_daemon_uses_the_default_paths(make_mesh: Callable[[int]
         shutil.rmtree(pid_file.parent, ignore_errors=True)  # later tests in this process share /run
 
 
-def bind_world_readable(paths: Iterable[str], below: Path) -> list[Path]:
-    """Bind-mount ``paths`` under ``below``, since other users cannot read a checkout in root's home."""
-    places = []
-    for number, path in enumerate(paths):
-        place = below / str(number)
-        place.mkdir(parents=True)
-        kernel.mount(path, str(place), "none", kernel.MS_BIND)
-        places.append(place)
-    return places
-
-
 @pytest.mark.slow
 def test_the_daemon_needs_only_two_capabilities(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(1)
@@ -154,8 +143,7 @@ def test_the_daemon_needs_only_two_capabilities(make_mesh: Callable[[int], Mesh]
         f"--inh-caps=-all,{capabilities}", f"--ambient-caps=-all,{capabilities}", sys.executable, *DDHCP, *NODE,
         "-C", str(home / "ddhcp.sock"), "--store", str(home / "leases.db"),
     )  # fmt: skip
-    modules = bind_world_readable((str(SOURCE), sysconfig.get_path("purelib")), tmp_path / "modules")
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, modules))}
+    environment = os.environ | readable_modules()
     with kernel.entered(mesh.network.require_realm(0)):
         node = subprocess.Popen(command, env=environment, stderr=subprocess.PIPE)
     try:
@@ -164,8 +152,6 @@ def test_the_daemon_needs_only_two_capabilities(make_mesh: Callable[[int], Mesh]
     finally:
         node.terminate()
         assert node.wait(PATIENCE_S) == 0, node.stderr and node.stderr.read().decode()
-        for place in modules:
-            kernel.unmount(str(place))
 
 
 def test_the_hook_receives_endlearning_lease_and_release(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:

@@ -19,6 +19,7 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.nodes import Node
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support.readable_modules import readable_modules
 from support.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.netns
@@ -133,7 +134,7 @@ def test_an_unprivileged_daemon_serves_with_two_capabilities(make_mesh: Callable
     mesh = make_mesh(1)
     place = Path("/run/ddhcp-user")
     arguments = ("--user", NOBODY, "--store", f"{place}/state/leases.sqlite", "-C", f"{place}/run/ddhcp.sock")
-    node = mesh.start(0, *QUICK, *arguments)
+    node = mesh.start(0, *QUICK, *arguments, environment=readable_modules())
     node.socket = place / "run" / "ddhcp.sock"
     mesh.wait_for_blocks(PATIENCE_S)
 
@@ -172,7 +173,7 @@ def test_a_hook_of_an_unprivileged_daemon_has_no_capabilities(make_mesh: Callabl
     hook.write_text("#!/bin/sh\ngrep -E '^(Uid|CapEff|CapPrm)' /proc/self/status >> " + f"{place}/seen\n")
     hook.chmod(0o755)
     arguments = ("--user", NOBODY, "--store", f"{place}/state/l.sqlite", "-C", f"{place}/run/s", "-H", str(hook))
-    node = mesh.start(0, *QUICK, *arguments)
+    node = mesh.start(0, *QUICK, *arguments, environment=readable_modules())
     node.socket = place / "run" / "s"
     mesh.wait_for_blocks(PATIENCE_S)
     mesh.wait_for_lease(mesh.join(0, UDHCPC), PATIENCE_S)
@@ -184,7 +185,6 @@ def test_a_hook_of_an_unprivileged_daemon_has_no_capabilities(make_mesh: Callabl
 
 @pytest.mark.repetition
 def test_http_and_the_hosts_file_work_after_dropping_privileges(make_mesh: Callable[[int], Mesh]) -> None:
-    """Python may be installed in root's home, which the user cannot read."""
     mesh = make_mesh(1)
     place = Path("/run/ddhcp-all")
     state = place / "state"
@@ -198,7 +198,7 @@ def test_http_and_the_hosts_file_work_after_dropping_privileges(make_mesh: Calla
         "--hosts-file",
         f"{state}/hosts",
     )
-    node = mesh.start(0, *QUICK, *arguments, "--http", f"unix:{state}/http")
+    node = mesh.start(0, *QUICK, *arguments, "--http", f"unix:{state}/http", environment=readable_modules())
     node.socket = place / "run" / "s"
     mesh.wait_for_blocks(PATIENCE_S)
     wait_until((state / "hosts").exists, PATIENCE_S, "the hosts file")

@@ -42,14 +42,3 @@ def loaded_after(program: str) -> set[str]:
 @pytest.mark.slow
 def test_http_loads_no_terminal_library() -> None:
     assert "rich" not in loaded_after("import ddhcp.daemon.http.uvicorn_runner")
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("isolated")
-def test_a_user_who_cannot_read_the_modules_gets_them_preloaded() -> None:
-    loaded = loaded_after(
-        "from ddhcp.daemon.process import preload, privileges\n"
-        "preload._can_read = lambda *_: False\n"
-        "preload.preload_if_unreadable(privileges.Identity('nobody', 65534, 65534))"
-    )
-    assert {"difflib", "tomllib", "dns.update", "ddhcp.daemon.names.service", "ddhcp.dhcp6.options"} <= loaded

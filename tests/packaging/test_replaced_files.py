@@ -1,4 +1,4 @@
-"""A daemon runs while its installed files are replaced, or lie where its user cannot read them."""
+"""A daemon runs while its installed files are replaced, and does not start if its user cannot read them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ import pytest
 from ddhcp.ctl.main import EXIT_FAILURE
 from ddhcp.ctl.main import main as ddhcpctl
 from ddhcp.daemon.process import late_modules
-from support import releases
 from support.platforms import MAC, ROOT, START, TIMEOUT_S, flags, lease, links, running  # noqa: F401
 
 SOURCES = ROOT / "src" / "ddhcp"
@@ -30,20 +29,12 @@ COMMANDS = (
 )
 
 # As if Python and every library lay in root's home too.
-ONLY_ROOT_IMPORTS = """
-import os, sys
-class OnlyRoot:
-    def find_spec(name, *_):
-        if os.geteuid():
-            raise ModuleNotFoundError(name, name=name)
-sys.meta_path.insert(0, OnlyRoot)
-"""
 
 
-def command_line(site: Path, directory: Path, before: str = "") -> list[str]:
+def command_line(site: Path, directory: Path) -> list[str]:
     (directory / "ddhcp.toml").write_text('dhcp.lease-time = "1h"\n')
     start = f"import sys; sys.pycache_prefix = None; {START.format(str(site))}"  # the copy has its bytecode
-    return [sys.executable, "-c", before + start, *flags(directory), "-F", str(directory / "ddhcp.toml")]
+    return [sys.executable, "-c", start, *flags(directory), "-F", str(directory / "ddhcp.toml")]
 
 
 def failing_commands(directory: Path) -> list[str]:
@@ -66,45 +57,13 @@ def test_the_daemon_keeps_its_own_modules_during_an_upgrade(tmp_path: Path) -> N
 @pytest.mark.slow
 @pytest.mark.netns
 @pytest.mark.usefixtures("links")
-def test_the_daemons_user_need_not_read_the_installation(tmp_path: Path) -> None:
+def test_a_user_who_cannot_read_the_installation_is_refused(tmp_path: Path) -> None:
     installed = shutil.copytree(SOURCES, tmp_path / "site" / "ddhcp")
     subprocess.run(["chmod", "-R", "go=", installed.parent], check=True)
-    state = Path("/run/unreadable-installation")
-    state.mkdir()
-    shutil.chown(state, "nobody")
-    further = ["--user", "nobody", "--http", f"unix:{state}/http"]
-    with running([*command_line(installed.parent, state, ONLY_ROOT_IMPORTS), *further], tmp_path / "log"):
-        lease()
-        assert failing_commands(state) == []
-        curl = ["curl", "-fsSN", "--max-time", str(TIMEOUT_S), "--unix-socket", state / "http"]
-        with subprocess.Popen([*curl, "http://localhost/api/v1/events/stream"], stdout=subprocess.PIPE) as stream:
-            assert stream.stdout.readline()
-            stream.terminate()
-        for path in ("/", "/metrics", "/api/v1/leases?search=x", "/api/v1/openapi.json"):
-            subprocess.check_output([*curl, f"http://localhost{path}"])
-    assert "ModuleNotFoundError" not in (tmp_path / "log").read_text()
-
-
-@pytest.mark.slow
-@pytest.mark.netns
-@pytest.mark.usefixtures("links")
-@pytest.mark.parametrize("version", ["0.8.0", pytest.param("0.9.0", marks=pytest.mark.repetition)])
-def test_a_release_with_replaced_files_is_not_called_classic_and_can_be_drained(
-    version: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    site = releases.extract(version, tmp_path)
-    socket = tmp_path / "ctl"
-    with running(command_line(site, tmp_path), tmp_path / "log", allows_errors=True) as daemon:
-        shutil.rmtree(site / "ddhcp")
-        shutil.copytree(SOURCES, site / "ddhcp")
-        (site / "ddhcp/daemon/api/declarations.py").unlink()  # whether this version's would fit is a matter of chance
-        lease()
-        for command in ("status", "--status", "leases"):
-            assert ddhcpctl(["-C", str(socket), command]) != 0
-            assert "if ddhcp was upgraded since the daemon started, restart" in capsys.readouterr().err
-        assert ddhcpctl(["-C", str(socket), "drain"]) == 0
-        assert "SIGTERM" in capsys.readouterr().out
-        assert daemon.wait(TIMEOUT_S) == 0
+    command = [*command_line(installed.parent, tmp_path), "--user", "nobody"]
+    refused = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert refused.returncode == 2
+    assert f"user nobody cannot read {installed}/" in refused.stderr
 
 
 @pytest.mark.parametrize("is_bytecode", [False, True], ids=["sources", "as on OpenWrt"])

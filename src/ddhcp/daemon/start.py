@@ -150,9 +150,6 @@ def _run(
             stack.callback(PidFile(_pid_path(settings)).remove)
         stack.enter_context(KeptModules())
         if identity is not None:
-            from .process.preload import preload_if_unreadable  # lazy, for less memory
-
-            preload_if_unreadable(identity)
             drop_privileges(identity, changes_routes=settings[schema.ROUTE_PREFIXES])  # before there are threads
 
         # Open the store and build the parts.

@@ -9,6 +9,7 @@ import pwd
 import struct
 from collections.abc import Iterable
 from dataclasses import dataclass
+from importlib.util import find_spec
 from pathlib import Path
 
 from ...console.errors import StartError
@@ -84,6 +85,7 @@ def require_net_admin() -> None:
 def drop_privileges(identity: Identity, *, changes_routes: bool = False) -> None:
     """Drop root privileges to ``identity``. Call before starting threads. Raises :class:`StartError`."""
     kept = (*KEPT_CAPABILITIES, CAP_NET_ADMIN) if changes_routes else KEPT_CAPABILITIES
+    installation = _installed_files()
     try:
         if os.geteuid() == 0:
             _drop_bounding_set(kept)
@@ -96,6 +98,25 @@ def drop_privileges(identity: Identity, *, changes_routes: bool = False) -> None
         libc.prctl(_PR_SET_NO_NEW_PRIVS, 1)
     except OSError as error:
         raise StartError(f"cannot become user {identity.user}: {error.strerror}; leave --user out") from None
+    for path in installation:
+        _require_readable(path, identity)
+
+
+def _installed_files() -> list[str]:
+    """Return one file of ddhcp, of Python and of each optional library, from which the daemon imports on first use."""
+    libraries = map(find_spec, ("dns", "uvicorn"))
+    return [__file__, os.__file__, *(spec.origin for spec in libraries if spec and spec.origin)]
+
+
+def _require_readable(path: str, identity: Identity) -> None:
+    try:
+        os.close(os.open(path, os.O_RDONLY))
+    except PermissionError:
+        raise StartError(
+            f"user {identity.user} cannot read {path}; install ddhcp and Python where all users can, such as in /opt"
+        ) from None
+    except OSError:  # ddhcp runs from an archive
+        return
 
 
 def _drop_bounding_set(kept: tuple[int, ...]) -> None:
