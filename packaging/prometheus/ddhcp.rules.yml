@@ -220,6 +220,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Wrong block size"
           description: "At least as many servers use another block size, so this server leaves their addresses to them. Give this server their block-bits, and restart it."
+      - alert: DdhcpOutdatedServer
+        expr: ddhcp_problem{name="outdated-server"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Server too old"
+          description: "A server runs a ddhcp before 0.14. Failover with it may wait needlessly, or not work. Upgrade that server to 0.14 first."
       - alert: DdhcpKeyMismatch
         expr: ddhcp_problem{name="key-mismatch"} == 1
         for: 5m

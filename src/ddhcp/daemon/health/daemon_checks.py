@@ -24,6 +24,7 @@ from .occurrences import Finding, finding
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
 SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
+_OUTDATED = tuple(f"ddhcp 0.{minor}." for minor in range(14))  # how such programs name themselves
 
 
 @dataclass(frozen=True, slots=True)
@@ -268,8 +269,8 @@ def _peers(
             "other-swarm",
             f"The only servers on {daemon.server_interface} belong to another swarm: they have "
             f"{' and '.join(others[:3])}, this one has {Pool(own.prefix, own.prefix_len, own.block_size)} in "
-            f"blocks of {own.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
-            "older servers, the same network (-N).",
+            f"blocks of {own.block_size}. To share addresses, use the same block-bits (-b) and, with classic "
+            "servers, the same network (-N).",
         )
     elif not heard and daemon.server_link_up and daemon.uptime_s > limit_s:
         unexplained = (
@@ -282,6 +283,17 @@ def _peers(
         has_met_others = view.peers or node.inspect.retired()  # so the set-up has worked
         yield finding("no-peers", explained if has_met_others else unexplained, causes=("nodes-missing",))
     yield from _equal_node_ids(own, node.inspect.address, heard)
+    yield from _outdated(heard)
+
+
+def _outdated(heard: list[PeerView]) -> Iterable[Finding]:
+    names = [peer.name or address_text(peer.address) for peer in heard if peer.software.startswith(_OUTDATED)]
+    if names:
+        yield finding(
+            "outdated-server",
+            f"A ddhcp before 0.14 runs on {listed(names)}, so failover may not work. Upgrade it to 0.14 first.",
+            subjects=names,
+        )
 
 
 def _equal_node_ids(node: NodeView, address: NodeIdentity, heard: list[PeerView]) -> Iterable[Finding]:
