@@ -156,7 +156,7 @@ class ManagedLan6(Lan6):
 
     def manage_anew(self, number):
         """Return the management side for a node that was restarted, without history and shared configuration."""
-        directory = self._directory / f"{self.now:.0f}"
+        directory = self._directory / f"{number}-{self.now:.0f}"
         directory.mkdir()
         self.servers[number] = Server(self, number, directory, self._resources)
         return self.servers[number]

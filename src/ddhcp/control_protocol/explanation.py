@@ -18,7 +18,7 @@ from .name_lookup import holders, is_called, only_device, relevant
 if TYPE_CHECKING:
     from . import replies
 
-_KEPT = "over, but no other client gets the address until the servers agree"
+_KEPT = "over, and the address is kept for that device"
 
 
 class Source(Protocol):
@@ -131,7 +131,7 @@ def with_location(
     explained: replies.LocalExplanation, clients: Iterable[Row], clients6: Iterable[Row] = ()
 ) -> replies.Explanation:
     """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
-    leases = [row for row in clients if row["state"] == "leased" or row["node"] is not None or row.get("lessor")]
+    leases = list(clients)
     leases6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
     current = [row for row in (*leases, *leases6) if row["address"] not in explained.get("former", ())]
     current.sort(key=lambda row: row["state"] != "leased")  # what the device has comes first
@@ -166,8 +166,6 @@ def _location(row: Row) -> str:
     if row["state"] != "leased":
         state = _KEPT if row["state"] == "kept" else row["state"]
         return f"{row['address']} was last leased to {who}; that lease is {state}."
-    if row["expires_in_s"] < 0 and "held_s" in row:
-        return f"{row['address']} was last leased to {who}."
     if row["node"] is None:
         lessor = row.get("lessor_name") or row.get("lessor")
         origin = f" from {lessor}" if lessor else ""
@@ -179,10 +177,10 @@ def _location(row: Row) -> str:
 
 def _shortened(row: Row) -> str:
     left_s = row["expires_in_s"]
-    end = f"ran out {duration(-left_s)} ago" if left_s < 0 else f"ends in {duration(left_s)}"
+    end = f"ran out {duration(-left_s)} ago" if left_s < 0 else f"was shortened, and ends in {duration(left_s)}"
     return (
-        f"The lease of {row['address']} was shortened, and {end}. The address is "
-        "held until the former lease ends, in case the device has missed the ACK."
+        f"The lease of {row['address']} {end}. The address is held for longer, in case the device has missed a "
+        "shorter lease, or got a renewal just before its server crashed."
     )
 
 

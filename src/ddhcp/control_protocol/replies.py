@@ -433,7 +433,7 @@ class LeaseFields(TypedDict):
     hostname: Annotated[str | None, "Host name; untrusted text"]
     state: Annotated[str, one_of("offered", "leased", "kept", "released", "expired", "declined")]
     expires_in_s: Annotated[int, "Time until expiry; negative once expired"]
-    held_s: NotRequired[Annotated[int, "After a shortened lease: time until the former, longer one ends"]]
+    held_s: NotRequired[Annotated[int, "Time for which the address is held, if that exceeds the lease"]]
     at: Annotated[str | None, "Address of the node where the client last renewed; null for this node"]
     at_name: NodeName
     lessor: Annotated[str | None, "Address of the node that owns the lease; null for this node"]

@@ -27,7 +27,8 @@ Each of these questions has one owner:
 * whether this node is in a mesh or on a LAN: ``state/pool_sharing.py``
 * whether a peer is a partner: ``membership/layout.py``
 * how long a lease is, and why: ``LeaseTimes.length`` in ``bindings/lease_time.py``
-* whether a client's lease ends before its record does, for people: ``Lease.shortened_end`` in ``state/lease.py``
+* whether a client's lease ends before its record does, for people: ``Lease.client_end`` in ``state/lease.py``
+* which server has served a client: ``Inspection.server_of``
 * how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
 * whether a grant came after a release: ``bindings/grant_order.py``
 * what a lost server may have granted: ``authority/losses.py``, in the ledger

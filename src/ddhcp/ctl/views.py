@@ -129,7 +129,8 @@ def lease_cells(row: replies.Lease) -> tuple[str, ...]:
     """Format a lease's table cells, including the node that last renewed or granted it."""
     left = expiry(row["expires_in_s"]) if row["state"] in ("leased", "offered", "kept", "declined") else None
     # "at" is the server at which the client last renewed, and "lessor" the server that owns the lease's block.
-    where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
+    here = HERE if row.get("node") else None
+    where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or here
     hardware_address = row.get("hardware_address", row["mac"])
     name = _with_denial(_display_name(row.get("label"), row["hostname"]), row)
     return tuple(map(safe, (row["address"], hardware_address, row["state"], left, where, name)))

@@ -21,6 +21,7 @@ from ..core.ipv6.prefix import Prefix
 from ..core.policy import Reservation
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
+from ..core.state.lease import listed_state
 from ..core.views import BlockView, PeerView, Sighting
 from ..dhcp import keys
 from ..primitives.identifiers import NO_PEER, Address, NodeIdentity
@@ -127,27 +128,27 @@ def lease_row(
     seen: Sighting | None,
     owner: NodeIdentity,
     inspect: Inspection,
-    shortened_end: float | None = None,
+    client_end: float | None = None,
     called_host: Reservation | None = None,
 ) -> replies.AnyLease:
     """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
 
     ``seen`` says at which node the client was last heard, and ``owner`` is the peer that owns the lease's block.
-    ``shortened_end``: the end of the client's lease, if its address is held for longer. ``called_host``: the
+    ``client_end``: the end of the client's lease, if its address is held for longer. ``called_host``: the
     client's reservation, if that has ``called``.
 
     In the row, ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's
     owner, None for this node. ``node``: name or address of the node that has served the client for ``there_s``
     seconds.
     """
-    if seen is not None and lease.state == "leased" and not inspect.locates(seen):
+    serving_node = NO_PEER if seen is None else inspect.server_of(seen)
+    if not serving_node:
         seen = None
-    serving_peer = seen.node if seen is not None and seen.node != inspect.address else NO_PEER
+    serving_peer = NO_PEER if serving_node == inspect.address else serving_node
     name_of = inspect.name_of
-    serving_node = (seen.node or inspect.address) if seen is not None else NO_PEER
     fields: replies.LeaseFields = {
         "hostname": hostname_text(name),
-        "state": lease.state,
+        "state": listed_state(lease.state, client_end, now),
         "expires_in_s": math.ceil(lease.expires_at - now),
         "at": address_text(serving_peer),
         "at_name": name_of(serving_peer) or None,
@@ -160,9 +161,9 @@ def lease_row(
     }
     if called_host is not None:
         fields["called"] = called_text(called_host)
-    if shortened_end is not None:
+    if client_end is not None:
         fields["held_s"] = fields["expires_in_s"]
-        fields["expires_in_s"] = math.ceil(shortened_end - now)
+        fields["expires_in_s"] = math.ceil(client_end - now)
     # A "kept" address was left by its device, but a missing partner may still renew it. If that device is a former
     # reserved host, its identifier in the record is made up, and is not shown.
     if lease.address >= FIRST_SLOT:

@@ -120,7 +120,7 @@ def test_explain_tells_the_lease_from_the_hold(lan, granter):
     for server in lan.servers:
         first, second, third, *_ = said(server)
         assert "was last leased to" in first
-        assert "was shortened, and ran out" in second
+        assert "ran out" in second
         assert f"is held for {DEVICE} for up to 1h" in third
 
 
@@ -212,7 +212,7 @@ def test_the_end_of_a_reserved_address_outlasts_restarts_although_only_one_serve
         lan.stop(number)
         lan.start(number)
         rows = lan.nodes[number].inspect.running_with(mac(1).ljust(16, b"\0"))
-        ends = [lan.nodes[number].inspect.shortened_end(row) or row.expires_at for row in rows]
+        ends = [lan.nodes[number].inspect.client_end(row, lan.now) or row.expires_at for row in rows]
         assert ends == pytest.approx([ends_at], abs=3)
 
 
@@ -252,8 +252,8 @@ def test_a_shortened_end_is_not_passed_on_to_another_binding(lan, is_same_client
     node = lan.nodes[0]
     lease = node._leases.at(lan.held[1])
     other = replace(lease.stored(), identity=b"\0other")
-    assert node.inspect.shortened_end(lease.stored())
-    assert node.inspect.shortened_end(other) is None
+    assert node.inspect.client_end(lease.stored(), lan.now)
+    assert node.inspect.client_end(other, lan.now) is None
     if is_same_client:
         node._leases.keep(lease, lease.expires_at)
     identity = lease.identity if is_same_client else other.identity
@@ -293,7 +293,7 @@ def test_only_a_running_shortened_lease_costs_traffic():
 def test_a_peer_lists_the_end_if_only_the_granter_knows_it(lan, granter, monkeypatch):
     """The owner may run an older version, and a mesh node has no copy of most leases."""
     unaware = lan.servers[1 - granter]
-    monkeypatch.setattr(unaware.node.inspect, "shortened_end", lambda lease: None)
+    monkeypatch.setattr(unaware.node.inspect, "client_end", lambda lease, now: None)
     ends_at = shorten(lan, granter)
     (peer,) = [server for server in lan.servers if server.ask("leases", copies=True)["leases"]]
     (row,) = peer.json("leases")["clients"]

@@ -238,3 +238,45 @@ def test_a_partner_that_is_known_by_ipv6_alone_has_no_ipv4_address(lan):
         lan.feed(number, e.ClientLinkDown(lan.client_link(number).name))
     lan.run_for(60)
     assert "client_address" not in server.ask("peers")["peers"][0]
+
+
+def states_and_servers(server):
+    return [(row["state"], row["node"]) for row in server.json("leases")["clients"]]
+
+
+@pytest.mark.parametrize(("names", "named"), [(NAMES, None), (NAMES[:1], NAMES[0])])
+def test_after_a_restart_only_a_single_server_knows_that_it_has_served_a_device(start, names, named):
+    lan = start(names)
+    numbers = range(len(names))
+    for number in numbers:
+        assert lan.boot(number + 1, at=number)
+    for number in numbers:
+        lan.stop(number)
+    lan.start(*numbers)
+    for server in [lan.manage_anew(number) for number in numbers]:
+        assert states_and_servers(server) == [("leased", named)] * len(names)
+        assert any("has been at" in each for each in said(server)) == bool(named)
+    lan.renew_by_unicast([len(names)], numbers[-1])
+    assert ("leased", names[-1]) in states_and_servers(lan.servers[-1])
+
+
+@pytest.mark.parametrize("crashed", [0, 1])
+def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed):
+    lan.set_lease_time(300)
+    for client in range(4):
+        assert lan.boot(client, at=client % 2)
+    lan.run_for(100)
+    assert lan.renew_by_unicast(range(4), crashed) == {300}
+    lan.run_for(100)
+    lan.kill(crashed)
+    lan.run_for(300)
+    lan.start(crashed)
+    lan.manage_anew(crashed)
+    for server in lan.servers:
+        assert {state for state, _ in states_and_servers(server)} == {"kept"}
+        assert not server.ask("leases", state="leased")["leases"]
+        assert not server.ask("latest-leases")["leases"]
+        counted = server.ask("leases", everywhere=True, count=True)
+        assert (counted["states"], counted["by_node"]) == ({"kept": 4}, {})
+    assert lan.boot(1)
+    assert "leased" in dict(states_and_servers(lan.servers[0]))

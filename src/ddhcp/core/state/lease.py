@@ -56,6 +56,11 @@ def is_taken(state: LeaseState | None) -> bool:
     return state is OFFERED or state is LEASED or state is KEPT or state is DECLINED
 
 
+def listed_state(state: str, client_end: float | None, now: float) -> str:
+    """Return a record's state for people: after its :meth:`Lease.client_end`, the address is only kept."""
+    return KEPT.value if client_end is not None and client_end < now else state
+
+
 class Lease:
     """The binding of one address to a client. Persisted fields are described in :class:`StoredLease`.
 
@@ -141,6 +146,16 @@ class Lease:
             return None
         ends_at = self.last_ack_at + self.last_ack_s
         return ends_at if ends_at < self.expires_at - ROUNDING_S else None
+
+    def client_end(self, now: float) -> float | None:
+        """Like :meth:`shortened_end`, but also return the end of a full term that has passed.
+
+        A server that has crashed cannot tell which leases it renewed last. So it prolongs their records at its start,
+        and those of its partners with them, although the clients may be long gone.
+        """
+        ends_at = self.last_ack_at + self.last_ack_s
+        has_run_out = self.last_ack_s > 0 and ends_at < min(now, self.expires_at - ROUNDING_S)
+        return ends_at if has_run_out else self.shortened_end()
 
     def describe(self, hostname: bytes, relay_info: bytes, ipv6: Binding6 | None, fqdn_flags: int, term_s: int) -> None:
         """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""

@@ -19,6 +19,7 @@ from ...core.ipv6.binding import Binding6
 from ...core.ipv6.holder import holds
 from ...core.ipv6.prefix import Prefix
 from ...core.records import StoredLease
+from ...core.state.lease import listed_state
 from ...core.views import Sighting
 from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
@@ -99,22 +100,19 @@ class ClientList:
             page["left_out"] = count - len(shown)
         if count_only:
             page["count"] = len(shown)
-            page["states"] = Counter(_state(chosen[address]) for address in shown)
+            page["states"] = Counter(self._listed_state(chosen[address], now) for address in shown)
             places = Counter(self._place(chosen[address], now) for address in shown)
             page["by_node"] = {str(address_text(node)): number for node, number in places.items() if node}
         return page
 
     def _place(self, client: AnyClient, now: float) -> bytes:
         """Return the node that serves a client; b"" if the lease has ended, or its place is unknown."""
-        inspect = self._node.inspect
-        if _state(client) != "leased":
+        if self._listed_state(client, now) != "leased":
             return b""
         source, seen = self._last_seen(client)
-        if isinstance(source, ReportedLease) and _has_run_out(source, now):
+        if seen is None or (isinstance(source, ReportedLease) and _has_run_out(source, now)):
             return b""
-        if seen is None or not inspect.locates(seen):
-            return b""
-        return seen.node or inspect.address
+        return self._node.inspect.server_of(seen)
 
     def _last_seen(self, client: AnyClient) -> tuple[AnyClient, Sighting | None]:
         """Decide where a client is, for every list, count and explanation. Also return the source that knows best."""
@@ -265,14 +263,20 @@ class ClientList:
             name = client.client.name
             owner = self._owner(client, now)
         lease = self._lease(source)
-        if isinstance(source, ReportedLease):
-            end = shortened_end_of(source.client, source.at)
-        else:
-            end = inspect.shortened_end(lease)
         return lease_row(
-            lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect, shortened_end=end,
+            lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect,
+            client_end=self._client_end(source, now),
             called_host=self._leases.names().called_host(lease, is_report=isinstance(source, ReportedLease)),
         )  # fmt: skip
+
+    def _client_end(self, client: AnyClient, now: float) -> float | None:
+        if isinstance(client, ReportedLease):
+            return shortened_end_of(client.client, client.at)
+        return self._node.inspect.client_end(client, now)
+
+    def _listed_state(self, client: AnyClient, now: float) -> str:
+        source, _ = self._last_seen(client)
+        return listed_state(_state(source), self._client_end(source, now), now)
 
     def _owner(self, client: ReportedLease, now: float) -> NodeIdentity:
         """Return the owner of a reported lease. A node also reports the leases that it renews for their owner."""

@@ -448,7 +448,7 @@ def describe_lease(inspect: Inspection, lease: StoredLease, address: str, who: s
         case "leased":
             others = "; other clients get a NAK" if lease.address < FIRST_SLOT else ""
             term = "without expiry" if is_endless(left_s) else f"for up to {left}"
-            if inspect.shortened_end(lease) is not None:
+            if inspect.client_end(lease, now) is not None:
                 return f"{address} is held for {who} {term}{others}."
             text = f"{address} is leased to {who} {term}{others}."
             if inspect.renewed_at(lease.address) is None and lease.held_until > lease.expires_at:

@@ -48,7 +48,7 @@ class LatestLeases:
         inspect = self._node.inspect
         records = filter(None, map(inspect.record, [*self._listed, *self._granted_here()]))
         read = [*records, *self._next_part(copies=False), *self._next_part(copies=True)]
-        running = {lease.address: lease for lease in read if lease.state == "leased"}
+        running = {lease.address: lease for lease in read if inspect.state_of(lease, now) == "leased"}
         self._listed = self._choose({address: inspect.sighting(address) for address in running})
         rows = {address: self._leases.placed_row(running[address]) for address in self._listed}
         moved = [row["address"] for address, row in rows.items() if inspect.has_moved(address)]

@@ -65,7 +65,7 @@ class LeaseList:
             last_seen = inspect.sighting(lease.address) if not is_replica else None
             row = lease_row(
                 lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect,
-                shortened_end=inspect.shortened_end(lease), called_host=names.called_host(lease),
+                client_end=inspect.client_end(lease, now), called_host=names.called_host(lease),
             )  # fmt: skip
             rows.append(row)
         return rows
@@ -75,9 +75,11 @@ class LeaseList:
     ) -> tuple[list[replies.AnyLease], int | None]:
         """Return up to ``limit`` lease rows from address ``first``, and the next cursor (None at the end)."""
         has_text = self._searcher(search) if search.strip() else None
+        now = self._clock()
 
         def is_wanted(lease: StoredLease) -> bool:
-            return state in ("", lease.state) and (has_text is None or has_text(lease))
+            has_state = not state or state == self._node.inspect.state_of(lease, now)
+            return has_state and (has_text is None or has_text(lease))
 
         leases, following = self._node.inspect.leases(first, limit, is_wanted, copies=copies, ipv6=ipv6)
         return self._rows(leases, is_replica=copies), following

@@ -39,7 +39,7 @@ class LeaseResponder:
         for lease in leases:
             client = self._client(lease, now)
             if request.reads_details:
-                ends_at = self._node.inspect.shortened_end(lease)
+                ends_at = self._node.inspect.client_end(lease, now)
                 client = with_details(client, lease, None if ends_at is None else math.ceil(ends_at - now))
             space -= client_size(client)
             if space < 0:

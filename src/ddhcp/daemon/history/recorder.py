@@ -199,7 +199,7 @@ class HistoryRecorder:
     def with_shortened_end(self, row: HistoryRow) -> HistoryRow:
         """Close a period whose shortened lease has run out. Its end is recorded only when the address is given up."""
         lease = self._lease_of(row.address, row.mac)
-        ends_at = self._node.inspect.shortened_end(lease) if lease else None
+        ends_at = self._node.inspect.client_end(lease, self._clock()) if lease else None
         if ends_at is None or ends_at > self._clock():
             return row
         ended_at = ends_at + time.time() - self._clock()

@@ -13,17 +13,13 @@ const MAX_PAST = 200;
 const MAX_SUBJECTS = 5; // by which a device's reservations are looked up
 const LEVELS = { reserved: "fixed", leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning", refused: "warning" };
 
-// The address of a shortened lease stays "leased" beyond its end, in case the device has missed the shorter ACK.
-const leaseState = ({ state, expires_in_s: left }) => (state === "leased" && left < 0 ? "expired" : state);
-
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
 
 // The second digit of a locally administered MAC address has the bit 2 set.
 export const vendorOf = ({ maker, mac }) => maker ?? (/^.[26AE]/i.test(mac ?? "") ? "private address" : null);
 
 // The API calls a device without a lease "reserved" even if it has only a name or options.
-function stateOf({ state, why_not: whyNot, reserved, leases }) {
-  if (state === "leased" && leases.every((lease) => leaseState(lease) !== "leased")) return "expired";
+function stateOf({ state, why_not: whyNot, reserved }) {
   if (state !== "reserved") return state;
   if (whyNot) return "ignored";
   return reserved.length > 0 ? "reserved" : "known";
@@ -166,7 +162,7 @@ function Lease({ lease, options }) {
       <div class="head">
         <p class="address mono">${address}</p>
         <div class="tools">
-          <${Pill} level=${LEVELS[leaseState(lease)]}>${leaseState(lease)}<//>
+          <${Pill} level=${LEVELS[state]}>${state}<//>
           ${mayRelease && html`<${Action} class="small" run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
         </div>
       </div>

@@ -53,7 +53,6 @@ function gapsOf(nodes) {
 function timeLeft({ leases }) {
   const lease = leases.find(({ state }) => state === "leased");
   if (!lease) return null;
-  if (lease.expires_in_s < 0) return "expired";
   return lease.expires_in_s >= INFINITE_S ? "never expires" : `${duration(lease.expires_in_s)} left`;
 }
 
