@@ -138,7 +138,7 @@ def test_pool_map_has_a_symbol_per_owner(run: Run) -> None:
 def test_status_lists_problems(run: Run) -> None:
     _, out, _ = run("status")
     assert "warning: No other node was heard." in out
-    assert "128 blocks of 32" in out
+    assert "addresses in 1 subnet" in out
 
 
 def test_lists_are_paginated(run: Run, daemon: Daemon) -> None:
@@ -147,7 +147,8 @@ def test_lists_are_paginated(run: Run, daemon: Daemon) -> None:
 
     def answer(request: Request) -> bytes:
         addresses, following = pages[request.arguments.get("after")]  # type: ignore[index]
-        return json.dumps({"leases": [LEASE | {"address": a} for a in addresses], "next": following}).encode()
+        leases = [LEASE | {"address": a} for a in addresses]
+        return json.dumps({"leases": leases, "count": len(leases), "next": following}).encode()
 
     daemon.answer = answer
     _, out, _ = run("leases", "--json")

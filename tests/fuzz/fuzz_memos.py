@@ -7,20 +7,15 @@ from collections.abc import Callable
 
 from fuzz_source import Source
 
-from ddhcp.core.records import StoredHost
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.names import messages as names
 from ddhcp.daemon.shared_config.records import BUCKETS
+from ddhcp.store.history import HistoryQuery
 from ddhcp.store.periods import HistoryRow
 
 
 def _client(s: Source, address: int, mac: bytes) -> m.Client:
     return m.Client(address, mac, s.pick(m.STATES), s.number(1) - 9, s.edge(4), s.edge(4), b"", s.short(), s.short())
-
-
-def _host(s: Source, address: int, mac: bytes) -> StoredHost:
-    name = s.pick((b"", b"host", b'"<\\'))
-    return StoredHost(mac, address if s.flag() else None, name, s.edge(8), s.fixed(8), s.flag())
 
 
 def _chunk(data: bytes, offset: int) -> m.ConfigChunk:
@@ -32,13 +27,11 @@ _MESSAGES: tuple[Callable[[Source, int, bytes], m.Message], ...] = (
     lambda s, address, mac: m.ClientsReply(s.edge(4), (_client(s, address, mac),), s.edge(4), s.flag()),
     lambda s, address, mac: m.LeaseRequest(s.edge(4), address, mac if s.flag() else b""),
     lambda s, address, mac: m.LeaseReply(s.edge(4), (_client(s, address, mac),), s.flag()),
-    lambda s, address, mac: m.HistoryRequest(s.edge(4), address if s.flag() else mac, s.edge(8)),
-    lambda s, address, mac: m.HistoryReply(s.edge(4), (HistoryRow(address, mac, s.edge(8), s.edge(8), s.edge(8)),)),
+    lambda s, address, mac: m.PeriodsRequest(s.edge(4), HistoryQuery(address if s.flag() else mac), s.edge(4)),
+    lambda s, address, mac: m.periods_page(s.edge(4), [HistoryRow(address, mac, s.edge(8), s.edge(8), s.edge(8))]),
     lambda s, address, mac: m.ConfigSummary((s.edge(8),) * BUCKETS, s.flag(), s.pick(list(m.ConfigState)), "a\nnote"),
     lambda s, address, mac: m.ConfigRequest((s.edge(8),) * BUCKETS, s.edge(4)),
     lambda s, address, mac: _chunk(s.short(), s.edge(4)),
-    lambda s, address, mac: m.ReservationsDigest((s.edge(4),) * m.HOST_BUCKETS, s.flag(), s.flag()),
-    lambda s, address, mac: m.ReservationsUpdate((_host(s, address, mac),)),
 )
 
 

@@ -15,11 +15,12 @@ from support.ctl_daemon import Daemon
 
 EVIL = "\x1b[2J[bold red]x[/]\u202e<img>"
 STATUS: dict[str, Any] = {
-    "api": 1, "version": "0.1.0", "instance": "cafe", "uptime_s": 90, "node_id": "02ddc00200000000",
+    "api": 1, "version": "0.14.0", "instance": "cafe", "uptime_s": 90, "node_id": "02ddc00200000000",
     "address": "fe80::1", "health": "warning", "learning": False, "stopping": False, "server_interface": "server0",
     "problems": [{"name": "no-peers", "level": "warning", "text": "No other node was heard."}],
     "server_link": "up", "client_interfaces": ["client0"], "store": "sqlite", "promise_margin_s": 61.5,
     "pool": {"network": "10.0.0.0/20", "addresses": 4096, "block_size": 32, "blocks": 128},
+    "addresses": {"subnets": 1, "size": 4093, "used": 1, "free": 4092, "available": 4092},
     "blocks": {"free": 126, "tentative": 0, "claimed": 1, "claiming": 0, "ours": 1, "blocked": 0},
     "leases": {"leased": 1, "offered": 0, "free": 31, "remembered": 1, "waiting": 0},
     "peers": {"known": 1, "ddhcp": 0, "classic": 1}, "statistics": {"dhcp.recv_pkg": 12345, "dhcp.send_nak": 0},

@@ -61,9 +61,6 @@ def test_claims_inquiries_and_renewals_have_a_wide_form():
     claims, inquiry = CODEC.update_claim([(SLOT, 60), (SLOT + 1, 0)]), CODEC.inquire([SLOT, SLOT + 1])
     assert CODEC.decode(claims)[1] == s.UpdateClaim((s.Claim(SLOT, 60), s.Claim(SLOT + 1, 0)))
     assert CODEC.decode(inquiry)[1] == s.Inquire((SLOT, SLOT + 1))
-    low = SLOT & LOW_HALF
-    assert s.without_high_halves(claims) == CODEC.update_claim([(low, 60), (low + 1, 0)])
-    assert s.without_high_halves(inquiry) == CODEC.inquire([low, low + 1])
     fields = s.RENEWLEASE, SLOT.to_bytes(8, "little"), 1, 60, NODE
     assert CODEC.decode(CODEC.lease_message(*fields))[1] == s.LeaseMessage(*fields)
     assert s.encode(*s.decode(claims)) == claims
@@ -123,5 +120,5 @@ def test_the_largest_record_of_the_largest_replica_set_fits_into_a_datagram(susp
 def test_the_longest_hello_with_slots_fits_into_a_datagram():
     served = (s.ServedLink(SLOT, 32, bytes(8)),) * 16
     blocks = (SLOT,) * per_message(255, [SLOT])
-    hello = s.Hello(True, 0, bytes(8), "v" * 64, plan=bytes(8), blocks=blocks, served=served, name="n" * 63)
+    hello = s.Hello(True, 0, bytes(8), "v" * 64, subnets=bytes(8), blocks=blocks, served=served, name="n" * 63)
     assert s.read_extension(CODEC.decode(CODEC.write(hello))[1]) == hello

@@ -22,7 +22,7 @@ _REASONS = {
     "unreachable": "missing; updated on return",
     "pending": "still updating; see ddhcpctl config status",
     "opted-out": "opted out of the shared configuration",
-    "older": "older version; 0.2 takes reservations only",
+    "older": "not known to run ddhcp",
     "no-key": "lacks the swarm key",
     "failed": "could not save it",
 }

@@ -180,7 +180,7 @@ class Liveness:
             if not self._advance("leaks", simulation.now + setup.needless_timeout_s + 2 * setup.refresh_s + 10.0):
                 return
             self._check_leaks()
-        if simulation.is_all_current:
+        if not setup.classic_count:
             self._check_leases(began_at)
 
     def _check_leases(self, healed_at: float) -> None:

@@ -7,7 +7,6 @@ version (1), the timestamp's low byte (1), key id (4), epoch (8), sequence numbe
 count and body. The tag also covers the source and destination addresses, which prevents redirection and reflection.
 
 Epoch, sequence number and timestamp (``stamp``) let the receiver detect replays, which this module does not do.
-A timestamp of 0 means that the sender provides none.
 """
 
 from __future__ import annotations
@@ -73,7 +72,7 @@ class KeyRing:
 class Opened:
     """A peer datagram whose authentication tag has been verified and removed.
 
-    ``epoch`` changes when the sender restarts. ``number``: the sequence number. ``stamp``: the timestamp, or 0.
+    ``epoch`` changes when the sender restarts. ``number``: the sequence number. ``stamp``: the timestamp.
     """
 
     data: bytes

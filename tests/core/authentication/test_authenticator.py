@@ -302,14 +302,6 @@ def test_a_gap_in_the_window_admits_no_replay_from_outside_it() -> None:
     assert [receiver.receive(sender, each) for each in (first, last, last, first)] == [[CLAIM], [CLAIM], [], []]
 
 
-@pytest.mark.parametrize(("age_s", "accepted"), [(599, [CLAIM]), (600, [])])
-def test_the_proof_of_a_sender_without_timestamps_lasts_ten_minutes(age_s: int, accepted: list[bytes]) -> None:
-    sender, receiver = acquainted()
-    unstamped = Sealer(STRICT, b"a" * 8)
-    unstamped.number = 100
-    assert receiver.receive(sender, unstamped.seal(CLAIM, sender.address, receiver.address), START + age_s) == accepted
-
-
 def test_only_a_new_authentic_message_redirects_challenges() -> None:
     sender, receiver = acquainted()
     first, second = (sender.seal(receiver) for _ in range(2))

@@ -5,11 +5,8 @@ from __future__ import annotations
 import random
 
 import pytest
-from legacy_authenticator import LegacyAuthenticator
 
 from ddhcp.core import Node
-from ddhcp.core import events as e
-from ddhcp.core.state import context
 from support.keyed_swarm import STRICT, begin, intercept_announcement, own_block, record_sent, states, swarm_of
 from support.virtual_swarm import VirtualSwarm
 
@@ -129,40 +126,3 @@ def test_nodes_with_different_uptimes_need_no_repeated_challenges() -> None:
     before = [node.statistics()["direct.send_pkg"] for node in swarm.nodes]
     swarm.run_for(3600)
     assert [node.statistics()["direct.send_pkg"] for node in swarm.nodes] == before
-
-
-# -- senders without timestamps ------------------------------------------------------------------
-
-
-@pytest.fixture
-def with_older_version(monkeypatch: pytest.MonkeyPatch) -> VirtualSwarm:
-    """Return a swarm whose node 0 authenticates without timestamps."""
-    swarm = VirtualSwarm(3, STRICT)
-    with monkeypatch.context() as patch:
-        patch.setattr(context, "Authenticator", LegacyAuthenticator)
-        begin(swarm, 0, STRICT)
-    swarm.run_for(60)
-    return swarm
-
-
-def test_versions_without_timestamps_interoperate(with_older_version: VirtualSwarm) -> None:
-    swarm = with_older_version
-    for number in range(3):
-        swarm.feed(number, e.ResetStatistics())
-    for _ in range(5):
-        swarm.run_for(1000)
-        for number in range(3):
-            others = [own_block(swarm, other) for other in range(3) if other != number]
-            assert [states(swarm, number).get(block) for block in others] == [2, 2]
-    for node in swarm.nodes:
-        assert sum(count for name, count in node.statistics().items() if ".drop." in name) == 0
-
-
-def test_a_message_without_a_timestamp_is_rejected_after_minutes(with_older_version: VirtualSwarm) -> None:
-    swarm = with_older_version
-    recording = intercept_announcement(swarm)
-    swarm.run_for(600)
-    before = heard_at(swarm)
-    swarm.feed(1, recording)
-    swarm.run_for(5)
-    assert heard_at(swarm) == before

@@ -166,28 +166,6 @@ def test_an_ipv4_argument_does_not_reach_a_slot(lan):
     assert [Message.decode(x.payload).message_type for x in effects if isinstance(x, f.SendDhcp)] == [c4.LEASEUNKNOWN]
 
 
-def test_a_peer_of_version_0_3_hears_only_of_ipv4(lan):
-    replies = []
-    lan.on_memo = lambda node, effect: replies.append(m.read(effect.data))
-    for asker, asked in ((0, 1), (1, 0)):
-        for request in (m.ClientsRequest(1, 0), m.HistoryRequest(2, mac(1), 0), m.HistoryRequest(3, mac(3), 0)):
-            lan.servers[asker].api.cluster._send(lan.nodes[asked].inspect.address, request)
-            lan.pass_time(0.1)
-    pages = [each for each in replies if isinstance(each, m.ClientsReply)]
-    periods = [row.address for each in replies if isinstance(each, m.HistoryReply) for row in each.rows]
-    assert [(client.address, page.following) for page in pages for client in page.clients] == [(lan.held[1], 0)]
-    assert set(periods) == {lan.held[1]}
-
-
-def test_slots_that_a_peer_of_version_0_3_reports_as_ipv4_are_dropped(lan, monkeypatch):
-    slot = m.Client(FIRST_SLOT + 5, mac(9), "leased", 60, 0, 0, b"", b"", b"")
-    responder = lan.servers[1].api.cluster._responder
-    monkeypatch.setattr(responder, "page", lambda request, now: m.ClientsReply(request.number, (slot,)))
-    found = lan.servers[0].json("leases")
-    assert (leased(found["clients"]), leased(found["clients6"])) == ([lan.ipv4], lan.held6)
-    assert found["nodes"]["missing"] == []
-
-
 @pytest.mark.first_case_quick
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_each_node_lists_the_leases_of_all_in_address_order(make, replicas):
@@ -386,12 +364,10 @@ def test_the_history_tells_who_had_the_prefix_around_an_address(lan, is_granter_
     assert server.ask("history", subject="00:00:00:00:00:00")["history6"] == []
 
 
-@pytest.mark.parametrize("has_ipv6", [False, True])
-def test_a_silent_peer_is_missed_in_the_ipv6_history_only_if_it_has_ipv6_subnets(make, monkeypatch, has_ipv6):
+def test_a_silent_peer_is_missed_in_the_ipv6_history(make, monkeypatch):
     lan = make()
-    lan.edit(1, subnets6=(SUBNET,) * has_ipv6)
     monkeypatch.setattr(lan.servers[1].api.cluster.history, "handle_request", lambda source, request: None)
-    assert lan.servers[0].ask("history", subject="2001:db8:1::5")["silent"] == ["cellar"] * has_ipv6
+    assert lan.servers[0].ask("history", subject="2001:db8:1::5")["silent"] == ["cellar"]
 
 
 def test_a_history_query_for_a_prefix_round_trips():

@@ -1,6 +1,5 @@
 """Groups and names that an operator gives to devices are kept, and every unanswered device is explained."""
 
-from dataclasses import replace
 from ipaddress import IPv4Address
 
 import pytest
@@ -51,18 +50,6 @@ def test_a_class_without_criteria_has_only_its_assigned_members(lived_in):
     assert not is_filtered(lived_in, newcomer(2, HOME).mac)
     server.ctl("reserve", "--remove", MAC)
     assert not is_filtered(lived_in)
-
-
-def test_a_class_keeps_a_member_beside_an_older_partner(lived_in):
-    server = lived_in.servers[0]
-    lived_in.feed(1, e.Reconfigure(replace(lived_in.nodes[1].config, software="ddhcp 0.9.0", name="older")))
-    lived_in.pass_time(5)
-    with pytest.raises(ValueError, match=r"\(older\); upgrade that server first"):
-        server.ask("config-merge", toml=CHILDREN)
-    server.ask("config-merge", toml=f'{CHILDREN}[[reservation]]\nmac = "{MAC}"\nclasses = ["children"]\n')
-    assert "upgrade that server first" in server.ctl("reserve", "--remove", MAC, status=2)
-    server.ctl("reserve", newcomer(2, HOME).mac.hex(":"), "--class", "children")
-    server.ctl("reserve", "--remove", MAC)
 
 
 def test_a_reservation_keeps_the_name_by_which_it_was_made(lived_in):

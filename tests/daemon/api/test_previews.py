@@ -4,11 +4,9 @@ import contextlib
 import os
 import random
 import tomllib
-from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import events as e
 from ddhcp.core.clients.classification.client_classes import Classifier
 from ddhcp.core.definitions.client_class import ClientClass, Pattern, Sent
 from ddhcp.core.inspection.class_samples import samples
@@ -188,10 +186,6 @@ def test_reservations_only_keeps_the_range_for_when_it_is_turned_off(lived_in):
     assert switch("")["warnings"] == []
     assert 50 <= int(lived_in.residents.boot(visitor).removeprefix(GUESTS)) <= 89
 
-    lived_in.feed(1, e.Reconfigure(replace(lived_in.nodes[1].config, software="ddhcp 0.7.0", name="older")))
-    lived_in.pass_time(5)
-    with pytest.raises(ValueError, match="upgrade that server first"):
-        switch("true")
     switch("true", ranges="")
     assert "all its addresses will be leased" in switch("")["warnings"][0]
 

@@ -11,7 +11,6 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.effects import HeardMemo
-from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.cluster.alert_urls import decrypt
 from ddhcp.daemon.cluster.group_check import GroupCheck
 from ddhcp.daemon.cluster.requests import Outcome
@@ -92,29 +91,6 @@ def test_a_large_edit_arrives_and_is_confirmed(lan):
     lan.pass_time(30)
     assert len(cellar.node.reservations()) >= 500
     assert not attic.ask("config-status")["nodes"]["unconfirmed"]
-
-
-def test_reservations_are_exchanged_in_the_messages_of_0_2(lan):
-    def speak_0_2(cluster):
-        dispatch = cluster._dispatch
-
-        def receive(source, message, now):
-            if isinstance(message, m.ReservationsDigest):
-                dispatch(source, replace(message, is_fallback=False), now)
-            elif not isinstance(message, m.ConfigSummary):
-                dispatch(source, message, now)
-
-        cluster._dispatch = receive
-        cluster._sync._reported.clear()
-
-    for server in lan.servers:
-        speak_0_2(server.api.cluster)
-    attic, cellar = lan.servers
-    before = len(cellar.node.reservations())
-    toml = "".join(f'[[reservation]]\nmac = "02:00:5e:77:00:{x:02x}"\nhostname = "h{x}"\n' for x in range(100))
-    attic.ask("config-merge", toml=toml)
-    lan.pass_time(30)
-    assert len(cellar.node.reservations()) == before + 100
 
 
 def test_history_and_alert_urls_are_copied(lan):

@@ -17,7 +17,7 @@ from support.virtual_lan import FIRST_SERVER as FIRST
 __all__ = ["lan"]  # fixtures
 
 VIRTUAL = 0x0A000009
-ROUTER, DNS = "router-not-redundant", "dns-not-redundant"
+DNS = "dns-not-redundant"
 
 
 def set_up(lan, named, gateways):
@@ -48,7 +48,7 @@ def test_a_common_router_is_no_fault_although_another_server_forwards(lan, named
     set_up(lan, named, gateways)
     compare(lan)
     found = {each["name"] for each in lan.servers[1].ask("check")["findings"]}
-    assert found & {ROUTER, DNS, "no-router", "no-dns-server"} == expected
+    assert found & {DNS, "no-router", "no-dns-server"} == expected
     warned = ["as their router" in server.ask("status")["stop"]["reason"] for server in lan.servers]
     assert warned == [named != VIRTUAL, named is None]
 

@@ -164,11 +164,7 @@ def test_history_messages_round_trip(subject: int | bytes | str | None) -> None:
     longest = HistoryRow(ADDRESS, PHONE, 1, 2, None, b"n" * 255, b"c" * 255, b"r" * 255, b"x" * 68)
     page = m.periods_page(7, [longest] * 2)
     assert (page.rows, page.has_more) == ((longest,), True)
-    messages: list[m.Message] = [
-        m.PeriodsRequest(7, HistoryQuery(subject, 5, 9), 3), page, m.HistoryRequest(7, ADDRESS, 1_700_000_000),
-        m.HistoryReply(7, (HistoryRow(ADDRESS, PRINTER, 1, 2, 3),) * m.HISTORY_PER_MESSAGE),
-    ]  # fmt: skip
-    for message in messages:
+    for message in (m.PeriodsRequest(7, HistoryQuery(subject, 5, 9), 3), page):
         assert m.read(m.write(message)) == message
         assert len(m.write(message)) <= MAX_MEMO_BYTES
 
@@ -313,27 +309,6 @@ def test_a_long_history_with_ports_arrives_whole_although_datagrams_are_lost(clu
     assert [row["circuit_id"] for row in answer["history"]] == ["00:04", *(f"Gi1/0/{n}" for n in range(400, 0, -1))]
 
 
-def test_a_node_of_the_last_release_is_asked_in_its_own_format(cluster: Recording) -> None:
-    cluster.stores[1].commit([seen(100, port=b"p1"), seen(200, is_end=True)])
-    intercept(cluster, 1, lambda memo: isinstance(m.read(memo.data), m.PeriodsRequest))
-    (row,) = cluster.history(0, "10.0.3.7", at=150)
-    assert (row["began_at"], row["ended_at"], row["circuit_id"]) == (100, 200, None)
-
-
-def test_a_reply_in_the_older_format_does_not_cut_a_history_short(cluster: Recording) -> None:
-    cluster.stores[1].commit([seen(at, is_end=bool(at % 2)) for at in range(2, 202)])
-    pages: list[HeardMemo] = []
-
-    def is_lost(memo: HeardMemo) -> bool:
-        if memo.source != cluster.swarm.addresses[1] or not isinstance(m.read(memo.data), m.PeriodsReply):
-            return False
-        pages.append(memo)
-        return len(pages) <= 2
-
-    intercept(cluster, 0, is_lost)
-    assert len(cluster.history(0, "10.0.3.7")) == 100
-
-
 def test_the_copy_of_an_open_period_ends_although_its_node_never_says_so(cluster: Recording) -> None:
     cluster.recorders[0].copy(cluster.swarm.addresses[1], [HistoryRow(ADDRESS, PHONE, 100, 200, None)], 0.0)
     (row,) = read(Path(str(cluster.stores[0].path)), ADDRESS)
@@ -394,8 +369,8 @@ def test_history_is_not_shared_without_a_swarm_key(cluster: Recording) -> None:
     assert cluster.history(0, "10.0.3.7") == []
     node = cluster.hosts[1].api.cluster
     node.history.read = lambda *_: pytest.fail("a stranger asked")
-    for request in (m.HistoryRequest(1, ADDRESS, 0), m.PeriodsRequest(1, HistoryQuery(ADDRESS), 0)):
-        node.receive(HeardMemo(m.write(request), cluster.swarm.addresses[0], is_trusted=True), cluster.swarm.now)
+    request = m.PeriodsRequest(1, HistoryQuery(ADDRESS), 0)
+    node.receive(HeardMemo(m.write(request), cluster.swarm.addresses[0], is_trusted=True), cluster.swarm.now)
     cluster.keep(0)
     with pytest.raises(RequestError, match="config set history=30d"):
         cluster.history(0, "10.0.3.7")

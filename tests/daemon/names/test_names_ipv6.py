@@ -163,22 +163,13 @@ def test_a_registered_address_has_its_name_until_it_expires() -> None:
     assert names.published() == {}
 
 
-def test_a_peer_fetches_all_pages_but_version_0_3_gets_no_ipv6() -> None:
+def test_a_peer_fetches_all_pages() -> None:
     lan = Lan6(1)
     expected = {called(lan, label, kinds=(c.OPT_IA_NA,)).boot()[0]: label for label in (f"{n:x<60}" for n in range(20))}
     names = Names(lan, 0)
     poller = PeerPoller(lambda peer, request: poller.receive(peer, names.answer(request), 0))
     listings = poller.poll([b"p"], [], 0).unwrapped()
     assert {str(ip_address(each.address)): each.label for each in listings[b"p"]} == expected
-    reply = names.answer(messages.NamesRequest(1, 0))
-    assert (reply.leases, names.answer(messages.NamesRequest(2, reply.cursor))) == ((), messages.NamesReply(2, 0))
-
-
-def test_a_slot_that_version_0_3_lists_is_no_address() -> None:
-    leases = (NamedLease(0xE1020304, "pc", MAC), NamedLease(FOUR, "pc", MAC))
-    reply = messages.decode(messages.encode(messages.NamesReply(1, 0, leases), 0), 0)
-    assert isinstance(reply, messages.NamesReply)
-    assert [each.address for each in reply.leases] == [FOUR]
 
 
 def table_with(*leases: tuple[int, bytes, bytes]) -> NameTable:
@@ -266,7 +257,7 @@ def test_further_addresses_come_and_go_and_a_taken_one_is_reported() -> None:
             socket.create_connection(free)
 
 
-def test_the_journal_keeps_ipv6_where_version_0_3_does_not_look(tmp_path: Path) -> None:
+def test_the_journal_keeps_ipv6_in_a_table_of_its_own(tmp_path: Path) -> None:
     both = [Registration("pc.lan", FOUR, MAC), Registration("pc.lan", SIX, MAC, DUID_PREFIX + b"duid")]
     journal = Journal(tmp_path / "journal")
     journal.write(both, ())

@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ddhcp.core.records import StoredHost
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.shared_config import records
 from ddhcp.daemon.shared_config.records import EMPTY, RecordMap, decode, encode
@@ -84,10 +83,3 @@ def test_a_malformed_snapshot_is_refused(data: bytes) -> None:
 def test_any_bytes_are_a_message_or_refused(kind: int, data: bytes, padding: int) -> None:
     with contextlib.suppress(m.MessageError):
         assert m.read(m.write(m.read(bytes((kind,)) + data + bytes(padding)))) is not None
-
-
-@given(st.integers(0, 0xFFFFFFFF) | st.none(), st.text("abcxyz-", max_size=63), st.integers(1, 1 << 60), st.booleans())
-def test_legacy_messages_round_trip(address: int | None, name: str, version: int, flag: bool) -> None:
-    host = StoredHost(b"\2\0\0\0\0\1", address, name.encode(), version, bytes(8), flag)
-    for message in (m.ReservationsUpdate((host,) * m.HOSTS_PER_MESSAGE), m.ReservationsDigest((7,) * 32, flag)):
-        assert m.read(m.write(message)) == message

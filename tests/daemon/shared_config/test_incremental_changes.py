@@ -103,7 +103,6 @@ def views(shared: RecordMap) -> object:
         shared.values,
         shared.changes,
         shared.labels,
-        shared.bare_digests,
         shared.latest,
         edits,
         set(shared.conflicts),

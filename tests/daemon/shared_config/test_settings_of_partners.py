@@ -132,19 +132,6 @@ def test_the_shared_timer_runs_on_each_server_without_one_of_its_own(lan, own, i
     assert ("partner-down" in lan.phases(1)) == is_declared_down
 
 
-def test_failover_settings_are_not_shared_beside_a_server_that_would_ignore_them(lan):
-    older = replace(lan.nodes[1].config, software="ddhcp 0.6.0", name="older", lead_time_s=300)
-    lan.feed(1, e.Reconfigure(older))
-    lan.servers[1].api.cluster.evidence.settings = list
-    lan.pass_time(35)
-    attic = lan.servers[0]
-    assert "600s at attic; 300s at older" in differences(attic.ask("status")["problems"])[0]
-    assert "would ignore it (older)" in attic.ctl("config", "set", "lead-time=1h", status=2)
-    with pytest.raises(ValueError, match="would ignore it"):
-        attic.ask("config-merge", toml=NEVER)
-    assert "failover" not in attic.ask("config-show")["toml"]
-
-
 JOINED = "swarm.wait-for-policy = true\n"
 
 

@@ -201,17 +201,14 @@ class LeaseQuery:
 
     def _is_in_order(self, reply: ClientsReply, first: int) -> bool:
         """Return whether a page's addresses ascend from ``first``, and the next cursor, if any, lies beyond them."""
-        # Version 0.4 orders DHCPv6 leases differently, so for them only the cursor is checked.
+        # For DHCPv6 leases, only the cursor is checked.
         addresses = [] if self._ipv6 else [client.address for client in reply.clients]
         if addresses != sorted(set(addresses)) or (addresses and addresses[0] < first):
             return False
         return reply.following == END or reply.following > max([first, *addresses])
 
     def _is_wanted(self, client: Client) -> bool:
-        """Return whether a lease is of the queried address family.
-
-        Version 0.3 may store DHCPv6 leases, and reports their slots as if they were IPv4 addresses.
-        """
+        """Return whether a lease is of the queried address family."""
         return bool(client.binding.address) if self._ipv6 else client.address < FIRST_SLOT
 
     def _finish(self, address: Address, outcome: Outcome | Exception) -> None:

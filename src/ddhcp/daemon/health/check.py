@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 CHECKED, NO_ANSWER, ABSENT, NOT_ASKED = SERVER_STATES = ("checked", "no-answer", "absent", "not-asked")
 # This server judges these findings itself, since a peer's versions of them date from before the trial.
-_JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "router-not-redundant", "settings-differ")
+_JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "settings-differ")
 _WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
 
 Reports = Mapping[NodeIdentity, Dated]

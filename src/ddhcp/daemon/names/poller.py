@@ -194,7 +194,7 @@ class PeerPoller:
 
         def request(peer: NodeIdentity, number: int, cursor: int) -> None:
             wants_notices = cursor == FIRST_PAGE and peer in self._sources
-            self._send_counted(peer, NamesRequest(number, cursor, with_ipv6=True, wants_notices=wants_notices))
+            self._send_counted(peer, NamesRequest(number, cursor, wants_notices=wants_notices))
 
         def accept(peer: NodeIdentity, reply: NamesReply, cursor: int, now: float) -> int | None:
             nonlocal capacity
