@@ -89,14 +89,18 @@ class Run:
         self._began_at: dict[int, float] = {}  # by unbound client
         self._offered: set[int] = set()
         for number in range(setup.servers):
-            own_mac = bytes((2, 0, 0, 0, 0, number + 1))
-            self._feed(number, e.ClientLinkUp(e.ClientLink(_LINK, _SERVER + number, 16, own_mac)))
-            if setup.is_ipv6:
-                link = e.ClientLink6(_LINK, own_mac, _LINK_LOCAL + number + 1, ((_SERVER6 + number, 64),))
-                self._feed(number, e.ClientLink6Up(link))
-            self._feed(number, e.Start())
-            self._feed(number, e.ServerLinkUp(own_mac, _address(number)))
+            self.start(number)
         self.pause(SETTLE_S)
+
+    def start(self, number: int) -> None:
+        """Start a server, with an empty store."""
+        own_mac = bytes((2, 0, 0, 0, 0, number + 1))
+        self._feed(number, e.ClientLinkUp(e.ClientLink(_LINK, _SERVER + number, 16, own_mac)))
+        if self.setup.is_ipv6:
+            link = e.ClientLink6(_LINK, own_mac, _LINK_LOCAL + number + 1, ((_SERVER6 + number, 64),))
+            self._feed(number, e.ClientLink6Up(link))
+        self._feed(number, e.Start())
+        self._feed(number, e.ServerLinkUp(own_mac, _address(number)))
 
     def pause(self, seconds: float) -> None:
         """Let time pass without new clients."""

@@ -1,4 +1,4 @@
-"""Measure the CPU time of a status, with a healthy partner and through its outage, without I/O.
+"""Measure the CPU time of a status and of the list of peers, through a partner's outages, without I/O.
 
 Usage: python -m bench.status_cost [--leases N]. A pair leases to clients that never return, in virtual time. The run
 fails if a status in the outage costs more than three healthy ones, since the loop that computes it also serves DHCP.
@@ -9,12 +9,14 @@ from __future__ import annotations
 import argparse
 import gc
 import math
+import random
 import sys
 import time
 from collections.abc import Callable, Iterator
 from ipaddress import IPv4Network
 
 from bench.core_load import IN_FLIGHT, SETUPS, Run
+from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.daemon.cluster.dispatcher import ClusterDispatcher
 from ddhcp.daemon.core_config import node_config
@@ -45,11 +47,17 @@ class Outage(Run):
         cluster = ClusterDispatcher(node, lambda event: None, CurrentHostNames(node), self.shared_config)
         self.health = Health(node, self, RecentEvents(), cluster, lambda: self.now)
 
-    def stages(self, leases: int) -> Iterator[str]:
-        """Go through the outage, and yield the name of each stage that is reached."""
+    def stages(self, leases: int, *, has_new_disk: bool) -> Iterator[str]:
+        """Let the partner lose its disk or else die, and yield the name of each stage that is reached."""
         self.bind(range(leases), IN_FLIGHT)
         self.pause(60)
         yield "healthy"
+        if has_new_disk:
+            self._nodes[1] = Node(self._nodes[1].config, random.Random(2))
+            self.start(1)
+            self.pause(120)
+            yield "partner's new disk"
+            return
         self._dead.add(1)
         self.pause(120)
         yield "partner missing"
@@ -58,6 +66,10 @@ class Outage(Run):
         self._feed(0, e.DeclarePeerDown(self._nodes[1].inspect.address))
         self.pause(10)
         yield "partner down"
+
+    def list_peers(self) -> None:
+        """Do what many commands and the messages between partners begin with."""
+        self._nodes[0].inspect.known_peers(self.now)
 
     def statistics(self) -> dict[str, int]:
         """Return the first server's counters."""
@@ -87,11 +99,15 @@ def main() -> None:
     parser.add_argument("--leases", type=int, default=20_000, metavar="N")
     leases = parser.parse_args().leases
     gc.set_threshold(*GC_THRESHOLDS)
-    outage = Outage()
     costs_ms = []
-    for stage in outage.stages(leases):
-        costs_ms.append(min(_cpu_ms(outage.health.status) for _ in range(REPEATS)))
-        print(f"{stage:16} {costs_ms[-1]:7.1f} ms {costs_ms[-1] / costs_ms[0]:6.1f} x", flush=True)
+    print(f"{'':20} {'status':>20} {'peers':>11}")
+    for has_new_disk in (False, True):
+        outage = Outage()
+        for stage in outage.stages(leases, has_new_disk=has_new_disk):
+            status_ms = min(_cpu_ms(outage.health.status) for _ in range(REPEATS))
+            peers_ms = min(_cpu_ms(outage.list_peers) for _ in range(REPEATS))
+            costs_ms.append(status_ms)
+            print(f"{stage:20} {status_ms:7.1f} ms {status_ms / costs_ms[0]:7.1f} x {peers_ms:8.2f} ms", flush=True)
     if max(costs_ms) > MAX_RATIO * costs_ms[0]:
         sys.exit(f"a status in the outage costs more than {MAX_RATIO:g} healthy ones")
 
