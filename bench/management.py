@@ -15,6 +15,7 @@ from http.client import HTTPConnection
 from ipaddress import IPv4Network
 from itertools import islice
 from pathlib import Path
+from typing import Any
 
 from bench import browser
 from bench.closed_loop import ClosedLoop
@@ -31,6 +32,7 @@ REPEATS = 3
 _FURTHER = IPv4Network("172.16.0.0/12")
 _SUBNETS = "".join(f'[[subnet]]\nnetwork = "{network}"\n' for network in (ADDRESS.network, RELAYED))
 _SETTINGS = 'http.listen = "unix:{home}/http"\n' + _SUBNETS
+_ASSIGNED = f"subnet[{int(ADDRESS.network.network_address) // 4}].assigned-addresses"
 _CACHED_S = 0.5  # the daemon repeats an HTTP answer for less than this
 
 
@@ -44,15 +46,28 @@ def _ctl(home: Path, *arguments: object) -> None:
     subprocess.run(list(map(str, command)), env=environment, stdout=subprocess.DEVNULL, check=True)
 
 
-def _first_rows(home: Path) -> None:
-    """Send the request with which the dashboard begins."""
+def _http(home: Path, path: str, body: object = None) -> Any:
+    """Get a path, or post a body to it, and return the answer."""
     with socket.socket(socket.AF_UNIX) as end:
         end.connect(str(home / "http"))
         connection = HTTPConnection("localhost", timeout=PATIENCE_S)
         connection.sock = end
-        connection.request("GET", "/api/v1/devices?quick=true&limit=100")
-        if not json.load(connection.getresponse())["devices"]:
-            raise RuntimeError("the dashboard has no rows")
+        if body is None:
+            connection.request("GET", path)
+        else:
+            connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
+        return json.load(connection.getresponse())
+
+
+def _devices(home: Path, query: str) -> None:
+    if not _http(home, f"/api/v1/devices?{query}")["devices"]:
+        raise RuntimeError("the dashboard has no rows")
+
+
+def _statistic(home: Path, name: str) -> None:
+    (answer,) = _http(home, "/kea", {"command": "statistic-get", "arguments": {"name": name}})
+    if name not in answer["arguments"]:
+        raise RuntimeError(f"there is no statistic {name}")
 
 
 def _timed(servers: Servers, action: Callable[[int], None], repeats: int = REPEATS) -> dict[str, float]:
@@ -101,7 +116,11 @@ def measure(leases: int, reservations: int, subnets: int) -> dict[str, object]:
             "reserve_current": _timed(servers, lambda number: _ctl(home, "reserve", mac(number).hex(":"))),
             "explain": _timed(servers, lambda number: _ctl(home, "explain", mac(leases - 1 - number).hex(":"))),
             "explain_absent": _timed(servers, lambda number: _ctl(home, "explain", f"host{number}")),
-            "first_rows": _timed(servers, lambda _: _first_rows(home)),
+            "first_rows": _timed(servers, lambda _: _devices(home, "quick=true&limit=100")),
+            "first_page": _timed(servers, lambda _: _devices(home, "limit=50"), 1),
+            "next_page": _timed(servers, lambda number: _devices(home, f"limit=50&skip={50 * number}")),
+            "packet_counter": _timed(servers, lambda _: _statistic(home, "pkt4-received")),
+            "subnet_counter": _timed(servers, lambda _: _statistic(home, _ASSIGNED)),
             **_in_browser(servers, subnets, REPEATS if leases >= LEASES else 1),
         }
 

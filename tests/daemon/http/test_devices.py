@@ -61,6 +61,16 @@ def test_each_device_has_one_row_that_filters_find(get):
     assert get("/10.0.0.77")["device"] is None
 
 
+def test_further_pages_of_a_long_list_read_and_sort_nothing_again(get, monkeypatch):
+    monkeypatch.setattr(devices, "CLIENTS_TTL_S", 0)
+    monkeypatch.setattr("ddhcp.daemon.http.queries.LEASES_READ_PER_S", 0.001)
+    first, second = get("?limit=2")["devices"]
+    monkeypatch.setattr(devices, "Devices", None)
+    assert get("?limit=1&descending=true")["devices"] != [first]
+    monkeypatch.setattr(devices, "ORDERS", {})
+    assert get("?skip=1&limit=1")["devices"] == [second]
+
+
 def test_a_list_beyond_the_limit_says_so(get, monkeypatch):
     monkeypatch.setattr(devices, "MAX_DEVICES", 2)
     answer = get("")

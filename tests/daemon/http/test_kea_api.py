@@ -221,6 +221,18 @@ def test_a_list_without_one_nodes_leases_is_an_error(kea):
     assert [each["ip-address"] for each in kea.ask("lease4-get-all")["leases"]] == [address]
 
 
+def test_a_packet_counter_reads_no_leases_and_many_leases_are_counted_only_now_and_then(kea, monkeypatch):
+    assigned = f"subnet[{LAN_ID}].assigned-addresses"
+    lease(kea.swarm, 0, 7)
+    monkeypatch.setattr("ddhcp.daemon.http.queries.LEASES_READ_PER_S", 0.001)
+    with monkeypatch.context() as patch:
+        patch.setattr("ddhcp.daemon.http.kea.statistics.ask_peers", None)
+        assert kea.ask("statistic-get", {"name": "pkt4-ack-sent"})["pkt4-ack-sent"][0][0] == 1
+    count = kea.ask("statistic-get-all")[assigned][0][0]
+    monkeypatch.setattr("ddhcp.daemon.http.kea.statistics.ask_peers", None)
+    assert kea.ask("statistic-get", {"name": assigned})[assigned][0][0] == count
+
+
 VALUES = st.recursive(
     st.sampled_from(
         [None, True, -1, 0, 3, 1.5, LAN_ID, 2**64, "", "start", "\ud800", "hw-address", "10.0.3.9", PRINTER]

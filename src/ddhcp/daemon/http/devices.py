@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable
-from functools import partial
-from ipaddress import ip_address
+from functools import lru_cache, partial
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from itertools import islice
 from operator import itemgetter
 from typing import Final
@@ -24,6 +24,7 @@ from .queries import CLIENTS_TTL_S, ROWS_PER_STEP, Object, Queries, network_of
 
 MAX_DEVICES: Final = 100_000  # about 100 MB while a list is built
 MAX_NAMED: Final = 8  # addresses of a device whose DNS names and options are looked up
+MAX_SELECTIONS: Final = 4  # filtered and sorted lists that are kept for their further pages
 SEARCH_TTL_S: Final = 5.0  # each key press is a search, so searches reuse the list for longer
 ENDED_TTL_S: Final = 100.0  # less than the time for which the daemon keeps the peers' ended leases
 
@@ -144,11 +145,24 @@ async def list_devices(
 ) -> Object:  # fmt: skip
     """Return a filtered and sorted page of the devices of all nodes."""
     network = network_of(subnet) if subnet else None
-    ttl_s = SEARCH_TTL_S if search else CLIENTS_TTL_S
     is_on_lan = not (await queries.status())["mesh_node"]  # where traffic is cheap
     wants_ended = is_on_lan or show in ("ended", "all")
-    collect = partial(_collect, queries, quick=quick, wants_ended=wants_ended)
-    known, nodes = await queries.cached(("devices", quick, wants_ended), ttl_s, lambda: queries.scan(collect()))
+
+    async def collect() -> tuple[Callable[..., list[Device]], Object]:
+        known, nodes = await _collect(queries, quick=quick, wants_ended=wants_ended)
+        return lru_cache(MAX_SELECTIONS)(partial(_selected, known)), nodes
+
+    key = ("devices", quick, wants_ended)
+    select, nodes = await queries.cached_scan(key, SEARCH_TTL_S if search else CLIENTS_TTL_S, collect)
+    listed = select(show, network, search, sort, descending=descending)
+    rows = [device.as_json() for device in listed[skip : skip + limit]]
+    return {"api": API_VERSION, "devices": rows, "total": len(listed), "nodes": nodes}
+
+
+def _selected(
+    known: Devices, show: str, network: IPv4Network | IPv6Network | None, search: str, sort: str, *, descending: bool
+) -> list[Device]:
+    """Filter and sort the devices."""
     devices: Iterable[Device] = filter(SHOWN[show], sorted(known.by_id.values(), key=_has_left)[:MAX_DEVICES])
     if network is not None:
         devices = (
@@ -162,9 +176,7 @@ async def list_devices(
     keyed = [(ORDERS[sort](device), device) for device in devices]
     ordered = sorted(((key, device) for key, device in keyed if key is not None), key=itemgetter(0), reverse=descending)
     without_value = [device for key, device in keyed if key is None]
-    listed = sorted([device for _, device in ordered] + without_value, key=_has_left)
-    rows = [device.as_json() for device in listed[skip : skip + limit]]
-    return {"api": API_VERSION, "devices": rows, "total": len(listed), "nodes": nodes}
+    return sorted([device for _, device in ordered] + without_value, key=_has_left)
 
 
 async def get_device(queries: Queries, *, subject: str) -> Object:

@@ -53,6 +53,7 @@ CHANGE_TIMEOUT_S = 120.0  # changes wait for peers, and reloading 100,000 reserv
 STATUS_TTL_S = 0.5
 MAP_TTL_S = 2.0
 CLIENTS_TTL_S = 0.3
+LEASES_READ_PER_S = 2000  # on average, for a result that needs all leases; that is about a twentieth of a core
 MAX_CACHED = 16
 MAX_CACHED_S = 10.0  # older responses are evicted unless their TTL is longer; the list of all devices is large
 PEER_POLLS = 3  # requests of up to 1.5 s each that wait for the peers; then a list is returned incomplete
@@ -142,6 +143,11 @@ class Queries:
         self._cache.pop(key, None)  # so that the new entry is the last to be evicted
         self._cache[key] = _Cached(now, ttl_s, future)
         return await asyncio.shield(future)
+
+    async def cached_scan(self, key: tuple[object, ...], ttl_s: float, scan: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        """Like :meth:`cached`, for a scan of all leases. The more leases there are, the longer its result is reused."""
+        paced_s = sum(count_leases(await self.status())) // LEASES_READ_PER_S
+        return await self.cached(key, max(ttl_s, paced_s), lambda: self.scan(scan()))
 
     async def status(self) -> replies.Status:
         """Return the node's status."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ....control_protocol import commands
 from ....control_protocol.client_search import FIRST_CURSORS
@@ -15,9 +15,6 @@ from .leases import ask_peers
 from .subnets import Subnets
 from .wire import Result, reply, text_argument, u32_argument, unsupported
 
-if TYPE_CHECKING:
-    from ....control_protocol import replies
-
 _COLUMNS: Final = ("total-addresses", "assigned-addresses", "declined-addresses")
 _PACKETS: Final = {
     "pkt4-received": "dhcp.recv_pkg",
@@ -27,61 +24,70 @@ _PACKETS: Final = {
 }
 
 
+async def _count_states(queries: Queries, subnets: Subnets) -> dict[int, Counter[str]]:
+    """Count the leases of all servers by subnet id and state, one page of addresses at a time."""
+    states: dict[int, Counter[str]] = defaultdict(Counter)
+    await ask_peers(queries)
+    after = FIRST_CURSORS[4]
+    for _ in range(MAX_STEPS):
+        page = await queries.command(commands.LEASES, everywhere=True, count=True, after=after, limit=MAX_PAGE)
+        # This page has only totals by state. They suffice if all of its addresses lie in one subnet.
+        if page["next"] and (subnet_id := subnets.holding(after, page["next"])):
+            states[subnet_id].update(page["states"])
+        else:  # the last page, or one that spans subnets: fetch its rows, which cost ten times as much
+            page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=MAX_PAGE)
+            for row in page["leases"]:
+                states[subnets.id_at(row["address"])][row["state"]] += 1
+        if page["next"] is None:
+            break
+        after = page["next"]
+    return states
+
+
 async def _usage(queries: Queries) -> dict[int, list[int]]:
     """Return the values of :data:`_COLUMNS` by subnet id. As in Kea, declined addresses count as assigned too."""
-    subnets = await Subnets.of(queries)
-    states: dict[int, Counter[str]] = defaultdict(Counter)
 
-    async def count() -> replies.Leases:
-        """Fill ``states`` from the leases of all servers, one page of addresses at a time."""
-        await ask_peers(queries)
-        after = FIRST_CURSORS[4]
-        for _ in range(MAX_STEPS):
-            page = await queries.command(commands.LEASES, everywhere=True, count=True, after=after, limit=MAX_PAGE)
-            # This page has only totals by state. They suffice if all of its addresses lie in one subnet.
-            if page["next"] and (subnet_id := subnets.holding(after, page["next"])):
-                states[subnet_id].update(page["states"])
-            else:  # the last page, or one that spans subnets: fetch its rows, which cost ten times as much
-                page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=MAX_PAGE)
-                for row in page["leases"]:
-                    states[subnets.id_at(row["address"])][row["state"]] += 1
-            if page["next"] is None:
-                break
-            after = page["next"]
-        return page
+    async def count() -> dict[int, list[int]]:
+        subnets = await Subnets.of(queries)
+        states = await _count_states(queries, subnets)
+        usage = {}
+        for subnet_id, row in subnets.rows.items():
+            declined = states[subnet_id]["declined"]
+            usage[subnet_id] = [row["size"], states[subnet_id]["leased"] + declined, declined]
+        return usage
 
-    await queries.scan(count())  # limits how many such scans run at once
-    usage = {}
-    for subnet_id, row in subnets.rows.items():
-        declined = states[subnet_id]["declined"]
-        usage[subnet_id] = [row["size"], states[subnet_id]["leased"] + declined, declined]
-    return usage
+    return await queries.cached_scan(("kea-usage",), 0.0, count)
 
 
 def _timestamp() -> str:
     return datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S.%f")
 
 
-async def _samples(queries: Queries) -> Object:
+async def _packet_counters(queries: Queries) -> dict[str, int]:
     counters = (await queries.status())["statistics"]
-    usage = await _usage(queries)
-    now = _timestamp()
-    values = {name: counters.get(counter, 0) for name, counter in _PACKETS.items()}
-    for subnet_id, row in usage.items():
-        values |= {f"subnet[{subnet_id}].{name}": value for name, value in zip(_COLUMNS, row, strict=True)}
-    return {name: [[value, now]] for name, value in values.items()}
+    return {name: counters.get(counter, 0) for name, counter in _PACKETS.items()}
+
+
+async def _subnet_counters(queries: Queries) -> dict[str, int]:
+    return {
+        f"subnet[{subnet_id}].{name}": value
+        for subnet_id, row in (await _usage(queries)).items()
+        for name, value in zip(_COLUMNS, row, strict=True)
+    }
 
 
 async def get_all(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``statistic-get-all``."""
-    return reply("Statistics returned.", await _samples(queries))
+    values = await _packet_counters(queries) | await _subnet_counters(queries)
+    now = _timestamp()
+    return reply("Statistics returned.", {name: [[value, now]] for name, value in values.items()})
 
 
 async def get(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``statistic-get``."""
     name = text_argument(arguments, "name")
-    samples = await _samples(queries)
-    return reply("Statistic returned.", {name: samples[name]} if name in samples else {})
+    values = await (_subnet_counters if name.startswith("subnet[") else _packet_counters)(queries)
+    return reply("Statistic returned.", {name: [[values[name], _timestamp()]]} if name in values else {})
 
 
 async def get_leases(queries: Queries, arguments: Arguments) -> Object:
