@@ -4,6 +4,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core.policy import Limits, Policy, Reservation
+from ddhcp.dhcp import FqdnPolicy
 from ddhcp.dhcp import constants as c
 from support.segment import SERVER, Segment, address, discover, mac, request
 
@@ -33,7 +34,7 @@ def test_containers_behind_one_hardware_address_have_an_address_each():
 
 def test_a_container_is_not_told_the_reserved_name_of_its_host():
     host = Reservation(hardware_addresses=(mac(1),), address=LARGE.prefix + 100, hostname=b"nas")
-    segment = Segment(Policy(reservations=(host,)), pool=LARGE)
+    segment = Segment(Policy(reservations=(host,)), pool=LARGE, fqdn_policy=FqdnPolicy(publishes=True))
     assert segment.lease(1) == host.address
     segment.answers_for = lambda asked: mac(1) if asked == host.address else None
     guest = segment.lease(1, o61=b"\0box")
