@@ -47,7 +47,7 @@ _policy = policy.Policy()
 
 LEASE_TIME = Setting(
     "lease-time", LeaseTime(), core.DEFAULT_LEASE_TIME_S,
-    "Lease time for clients that request none; in DHCPv6, the valid lifetime", example="12h",
+    "Lease time for clients that request none; in DHCPv6, the valid lifetime. `ddhcp init` sets an hour", example="12h",
     reloadable=True,
 )  # fmt: skip
 MIN_LEASE_TIME: Setting[int | None] = Setting(

@@ -14,6 +14,7 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
+from ..console.durations import duration
 from ..console.phrases import counted, listed
 from ..console.wrapping import fill
 from ..control_protocol import commands
@@ -25,6 +26,7 @@ from ..daemon.health.subnet_redundancy import REDUNDANT
 from ..daemon.links.interfaces import get_interface
 from ..daemon.process.start_notes import dashboard_url
 from ..daemon.process.swarm_keys import signing_secret
+from ..dhcp.constants import INFINITE_LEASE_S
 from ..settings import Settings, names, schema
 from ..settings.joining import expects_mesh, join_flags
 from ..settings.listen_address import ANY, ListenAddress, parse_listen
@@ -37,6 +39,7 @@ if TYPE_CHECKING:
     from ..control_protocol import replies
 
 _COLUMNS = 79
+_SINGLE_POINTS = ("dns-not-redundant", "names-not-redundant", "boot-not-redundant")
 _IN_CONTAINER = "DDHCP_CONTAINER"  # a variable that the image sets
 
 
@@ -91,6 +94,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         "ranges": own_subnet["ranges"] if own_subnet else [],
         "routers": own_subnet["routers"] if own_subnet else [],
         "dns_servers": own_subnet["dns_servers"] if own_subnet else [],
+        "lease_time_s": own_subnet["lease_time_s"] if own_subnet else None,
         "further_subnets": [
             {name: subnet[name] for name in ("network", "ranges", "interfaces")}
             for subnet in subnets
@@ -173,6 +177,10 @@ def _check_lines(check: replies.Check, attention: list[replies.Attention], expla
     lines.append(f"Check      {verdict}; to repeat it: ddhcpctl check")
     for each in findings:
         lines += _paragraph(each)
+    if any(each["name"] in _SINGLE_POINTS for each in check["findings"]):
+        has_ipv6 = any(":" in each["network"] for each in check["subnets"])
+        radvd = "If one server sends the router advertisements, run radvd on both, each with its own RDNSS. "
+        lines += _paragraph(f"{radvd if has_ipv6 else ''}All steps: how-to/change-over.md#add-the-partner")
     return lines
 
 
@@ -210,6 +218,10 @@ def _missing_lines(servers: list[str]) -> list[str]:
     return ["", fill(paragraph, _COLUMNS), "", *remedies]
 
 
+def _lease_time_text(seconds: int) -> str:
+    return "never end" if seconds == INFINITE_LEASE_S else f"last {duration(seconds)}"
+
+
 def for_log(result: Object) -> str:
     """Format the result without its tokens."""
     dashboard = result["dashboard"] and result["dashboard"].partition("#")[0]
@@ -228,6 +240,8 @@ def text(result: Object, *, with_join_command: bool, explained: Collection[str] 
     if result["serving"]:
         lines.append(f"Router     {', '.join(result['routers']) or 'none'}")
         lines.append(f"Resolvers  {', '.join(result['dns_servers']) or 'none'}")
+    if result["lease_time_s"]:
+        lines.append(f"Leases     {_lease_time_text(result['lease_time_s'])}")
     if result["dashboard"]:
         lines.append(f"Dashboard  {result['dashboard']}")
         if result["dashboard"].startswith("https:"):

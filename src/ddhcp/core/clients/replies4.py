@@ -22,7 +22,7 @@ from ..pool import dotted
 from ..state.component import Component, State
 from ..state.lease import Lease, is_taken
 from ..state.limits import remember, sweep
-from ..state.relation import has_hardware
+from ..state.relation import OTHER_IDENTIFIER, has_hardware
 from .exchange import Exchange
 from .renewal_cache import CachedRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
@@ -295,8 +295,7 @@ class Replies4(Component):
         forced: tuple[int, ...] = ()
         selects_subnet = c.OPT_SUBNET_SELECTION in client_options and self._context.config.policy.subnet_selection
         fqdn_policy = self._context.config.fqdn_policy
-        # A client beside the reserved address, such as a container with its host's MAC address, is not that host.
-        is_guest = policy.reserved is not None and policy.reserved != (address or request.ciaddr)
+        is_guest = self._is_beside_its_host(exchange, address)
         has_name_option = c.OPT_FQDN in client_options or _asks_for_name(request, fqdn_policy)
         # Most replies have only configured options. In these cases the options depend on the request.
         if has_name_option or selects_subnet or is_rapid or is_guest:
@@ -325,6 +324,13 @@ class Replies4(Component):
             # ``ReplyTemplate`` accepts only a reply with timers, and without boot file or server name.
             exchange.renewal.learn(policy, address, lease_s, payload)
         return payload
+
+    def _is_beside_its_host(self, exchange: Exchange4, address: Address) -> bool:
+        """Return whether a client shares the MAC address of a reserved host that has its address, as containers do."""
+        reserved = exchange.policy.reserved
+        if reserved is None or reserved == address:
+            return False
+        return exchange.relation_to(self._leases.binding(reserved)) is OTHER_IDENTIFIER
 
     def _send(self, exchange: Exchange4, kind: int, payload: bytes, address: Address, *, durable: bool = False) -> None:
         """Emit a reply. A ``durable`` reply leaves only after the lease of ``address`` has been stored."""

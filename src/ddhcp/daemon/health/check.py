@@ -28,7 +28,8 @@ from ..runtime.deferred import Deferred
 from .findings import FAILING, WARNING
 from .occurrences import Finding, finding, worst_level
 from .rivals import acceptance
-from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
+from .single_points import WHERE_DNS, SinglePoints
+from .subnet_redundancy import SubnetRedundancy, is_from
 from .subnets import node_name
 
 if TYPE_CHECKING:
@@ -37,7 +38,6 @@ if TYPE_CHECKING:
 CHECKED, NO_ANSWER, ABSENT, NOT_ASKED = SERVER_STATES = ("checked", "no-answer", "absent", "not-asked")
 # This server judges these findings itself, since a peer's versions of them date from before the trial.
 _JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "settings-differ")
-_WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
 
 Reports = Mapping[NodeIdentity, Dated]
 Trials = Mapping[NodeIdentity, Trial]
@@ -128,7 +128,9 @@ class Check:
             *self._failing_own_resolvers(trials, reports),
         ]
         found += _silent_routers(trials)
-        found += self._resolvers_on_one_server(trials, reports, judged)
+        shared = {network for network, judgement in judged.items() if len(judgement.servers) > 1}
+        undated = {peer: dated.report for peer, dated in reports.items()}
+        found += SinglePoints(self._node, trials, undated, shared, self._name).findings()
         knows_all = all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped")
         found += _foreign_servers(self._node, reports, self._known_servers(now), self._name, knows_all=knows_all)
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
@@ -192,7 +194,7 @@ class Check:
                 "dns-failing",
                 f"The DNS server {address} does not answer the devices at {listed(sorted(map(self._name, peers)))}. "
                 "If it is in an uplink's home, add it to the mesh recipe's SHARED_NETWORKS there. Otherwise repair it, "
-                f"or name another {_WHERE_DNS}",
+                f"or name another {WHERE_DNS}",
                 subnets=[each.network for each in offered if address in each.dns_servers],
             )
 
@@ -206,36 +208,6 @@ class Check:
                         f"The DNS server {each.address} on {self._name(peer)} {each.fault}. Start or repair it there."
                     )
                     yield finding("dns-failing", text)
-
-    def _resolvers_on_one_server(
-        self, trials: Trials, reports: Reports, judged: Mapping[str, Judgement]
-    ) -> Iterator[Finding]:
-        """Report the subnets with several DHCP servers whose DNS servers all run on one of those."""
-        with_several_servers = {network for network, judgement in judged.items() if len(judgement.servers) > 1}
-        for peer in reports:
-            dependent = self._networks_resolving_only_at(peer, trials, reports)
-            if networks := [network for network in dependent if network in with_several_servers]:
-                yield finding(
-                    "dns-not-redundant",
-                    f"All DNS servers of the clients in {listed(networks)} are on {self._name(peer)}, so they resolve "
-                    f"no name while it is down. Name a second one {_WHERE_DNS}",
-                    subnets=networks,
-                )
-
-    def _networks_resolving_only_at(self, peer: NodeIdentity, trials: Trials, reports: Reports) -> list[str]:
-        """Return the networks whose clients get only DNS servers that run on the machine of ``peer``."""
-        # An address that another server has too stays reachable when ``peer`` fails.
-        only_there = set(reports[peer].report.identifiers)
-        for other, dated in reports.items():
-            if other != peer:
-                only_there -= set(dated.report.identifiers)
-        # A mesh node or a gateway may be the DNS server of its own clients, which need another router when it is down.
-        is_gateway = any("routers" in gateway.roles for gateway in reports[peer].report.gateways)
-        has_own_clients = is_gateway or not self._node.subnets.reach.has_partners
-        offering = [server for server in trials if server != peer or not has_own_clients]
-        offered = [offer for server in offering for offer in trials[server].offered]
-        dependent = [offer for offer in offered if offer.dns_servers and only_there.issuperset(offer.dns_servers)]
-        return list(dict.fromkeys(offer.network for offer in dependent))
 
 
 def _without_effects_of_conflicts(trial: Trial) -> Trial:
@@ -306,7 +278,7 @@ def _failing_resolvers(trials: Trials, reported: Container[str]) -> Iterator[Fin
         yield finding(
             "dns-failing",
             f"The DNS server {address} of the clients in {listed(list(dict.fromkeys(users)))} {fault}. Repair it, or "
-            f"name another {_WHERE_DNS}",
+            f"name another {WHERE_DNS}",
             subnets=users,
         )
 

@@ -35,17 +35,26 @@ def test_containers_behind_one_hardware_address_have_an_address_each():
 def test_a_container_is_not_told_the_reserved_name_of_its_host():
     host = Reservation(hardware_addresses=(mac(1),), address=LARGE.prefix + 100, hostname=b"nas")
     segment = Segment(Policy(reservations=(host,)), pool=LARGE, fqdn_policy=FqdnPolicy(publishes=True))
-    assert segment.lease(1) == host.address
+    assert segment.lease(1, o61=SHARED) == host.address
     segment.answers_for = lambda asked: mac(1) if asked == host.address else None
     guest = segment.lease(1, o61=b"\0box")
     fqdn = b"\0\0\0box"
-    of_host = segment.ask(request(1, ciaddr=host.address, o81=fqdn), source=host.address)
+    of_host = segment.ask(request(1, ciaddr=host.address, o61=SHARED, o81=fqdn), source=host.address)
     assert of_host.message.options[c.OPT_HOSTNAME] == b"nas"
     assert b"nas" in of_host.message.options[c.OPT_FQDN]
     for sent in ({}, {"o81": fqdn}):
         ack = segment.ask(request(1, ciaddr=guest, o61=b"\0box", **sent), source=guest)
         assert ack.kind == c.ACK
         assert not any(b"nas" in value for value in ack.message.options.values())
+
+
+def test_a_host_is_told_its_name_while_a_stranger_has_its_address():
+    host = Reservation(hardware_addresses=(mac(1),), address=LARGE.prefix + 100, hostname=b"nas")
+    segment = Segment(Policy(reservations=(host,)), pool=LARGE)
+    segment.answers_for = lambda asked: mac(2) if asked == host.address else None
+    offer = segment.ask(discover(1), wait_s=1)
+    assert offer.address != host.address
+    assert offer.message.options[c.OPT_HOSTNAME] == b"nas"
 
 
 def test_a_machine_with_a_new_identifier_at_each_start_always_gets_an_address():
