@@ -7,6 +7,7 @@ import email
 import email.policy
 import json
 import threading
+import time
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -16,7 +17,7 @@ PASSWORD = "p@ss"
 
 
 class WebServer(ThreadingHTTPServer):
-    """Keeps each posted JSON object, with its "path". Answers 503 under /broken, and never under /mute.
+    """Keeps each posted JSON object, with its "path". Answers 503 under /broken, late under /slow, never under /mute.
 
     /moved/STATUS redirects to ``moved_to``, and every other GET succeeds. As a Matrix server, it redirects the lookup.
     """
@@ -50,6 +51,8 @@ class _Handler(BaseHTTPRequestHandler):
             if self.path.startswith("/mute"):
                 self.rfile.read()  # until the client gives up
                 return
+            if self.path.startswith("/slow"):
+                time.sleep(5)  # longer than Apprise waits by default
             self.send_response(503 if self.path.startswith("/broken") else 200)
         self._end()
 

@@ -113,6 +113,7 @@ def test_a_message_that_may_have_arrived_is_told_from_one_that_has_not(each_appr
         expected = {
             f"{mail.url}&to=nobody@example.org,admin@example.org": f"{PARTLY_SENT} (SMTP status 550)",
             f"{mail.url}&to=nobody@example.org": "SMTP status 550",
+            f"json://{web.address}/slow": "",
             f"json://{web.address}/mute?rto=0.5": UNANSWERED,
             f"jsons://127.0.0.1:{mute.getsockname()[1]}/no-handshake?cto=0.5": "timed out",
         }

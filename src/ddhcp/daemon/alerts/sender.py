@@ -20,7 +20,7 @@ from . import safeguards
 from .destinations import missing_target, unambiguous_url
 from .outbox import PARTLY_SENT, UNANSWERED
 
-SEND_TIMEOUT_S: Final = 30.0
+SEND_TIMEOUT_S: Final = 20.0
 ANSWER_TIMEOUT_S: Final = 15.0  # Apprise's own 4 s are too short for a webhook that does its work before it answers
 _INVALID: Final = "Apprise does not know this service, or a part of the URL is missing"
 # Apprise reports why it failed only in its log, and may quote the URL with its password there. So the log is searched
