@@ -448,7 +448,7 @@ def test_a_bad_value_anywhere_gives_a_valid_configuration_or_a_message(tmp_path:
         ("Our notes\non the\nhost and its\nname; to be\ncontinued\n", "unknown format"),
         ("<network/>", "root <network>"),
         ("<opnsense/>", "OPNsense has no DHCPv4 server"),
-        (b"\xef\xa8\x91\x73\x08\0\0\0", "backup of RouterOS; run /export"),
+        (b"\xef\xa8\x91\x73\x08\0\0\0", "on RouterOS run /export"),
         ("---- BEGIN config.xml ----\nabcd\n", "encrypted"),
         (f'/ip pool\nadd name="{SECRET}\n', "old:2: a quote is not closed"),
         (f"Columns: ADDRESS, MAC-ADDRESS\n0 10.0.0.1 {LAPTOP}\n", "print terse"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 from pathlib import Path
 
 import pytest
@@ -362,3 +363,18 @@ def test_the_broadcast_address_beside_another_mask(tmp_path: Path, line: str, se
         tmp_path, {"dhcpd.conf": f"subnet 10.0.0.0 netmask 255.255.255.0 {{ {body} }}"}, "eth0 10.0.0.1/24"
     )
     assert result.offered_options()["broadcast-address"] == sent
+
+
+@pytest.mark.parametrize(("line", "noted"), [("# Büro", []), ('option domain-name "büro";', ["dhcpd.conf:2"])])
+def test_an_old_accent_refuses_nothing_and_is_noted_outside_comments(
+    tmp_path: Path, line: str, noted: list[str]
+) -> None:
+    text = f"authoritative;\n{line}\nsubnet 10.2.0.0 netmask 255.255.255.0 {{ range 10.2.0.10 10.2.0.99; }}"
+    model, _, _ = read_model(tmp_path, {"dhcpd.conf": text.encode("latin-1")})
+    assert len(model.subnets) == 1
+    assert [Path(str(note.location)).name for note in model.notes if "save the file as UTF-8" in note.cause] == noted
+
+
+def test_a_binary_file_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(ImportFailed, match="not a text file; unpack it"):
+        read_model(tmp_path, {"dhcpd.conf": gzip.compress(CONFIGURATION.encode())})

@@ -151,10 +151,9 @@ FILE = 'server-interface = "bat0"\nblock-bits = 3\n'
     [
         FILE.encode("utf-8-sig"), FILE.encode("utf-16"), b"\xfe\xff" + FILE.encode("utf-16-be"),
         FILE.encode("utf-16-le"), FILE.encode("utf-32"), FILE.replace("\n", "\r\n").encode(),
-        FILE.replace("\n", "\r").encode(), FILE.replace(" = ", "\u00a0=\u00a0").encode(),
-        FILE.replace("block", "\u200bblock").encode(),
+        FILE.replace("\n", "\r").encode(),
     ],
-    ids=["bom", "utf-16", "utf-16-be", "no-mark", "utf-32", "dos", "mac", "hard-spaces", "no-width"],
+    ids=["bom", "utf-16", "utf-16-be", "no-mark", "utf-32", "dos", "mac"],
 )  # fmt: skip
 def test_common_encodings_and_line_endings_are_accepted(data):
     settings = parse(data, "f.toml")
@@ -162,13 +161,10 @@ def test_common_encodings_and_line_endings_are_accepted(data):
     assert settings.source(schema.BLOCK_BITS) == "f.toml:2"
 
 
-def test_non_breaking_spaces_in_strings_are_preserved():
-    assert (
-        read('[[class]]\nname = "a\u00a0b"\u00a0# c\u00a0d\nvendor-class = "x"')
-        .all_of(dhcp.CLASS)[0]
-        .get(dhcp.CLASS_NAME)
-        == "a\u00a0b"
-    )
+@pytest.mark.parametrize("line", ["block-bits\u00a0=\u00a03", "\u200bblock-bits = 3", "block-bits = 3\u2003"])
+def test_a_pasted_special_space_is_named(line):
+    with pytest.raises(SettingsError, match=r":1: .*special space; type it anew"):
+        read(line)
 
 
 @pytest.mark.parametrize(

@@ -53,12 +53,12 @@ def read_input(name: str) -> bytes:
 
 def read_toml(name: str) -> str:
     """Read a configuration file, or standard input for "-"."""
-    from ..settings.toml_syntax import decode
+    from ..settings.text_files import NotText, decode
 
     try:
         return decode(read_input(name))
-    except UnicodeDecodeError:
-        raise CtlError(f"{name} is not UTF-8 text; save it as UTF-8") from None
+    except NotText as error:
+        raise CtlError(f"{name}:{error}") from None
 
 
 def is_interactive(options: argparse.Namespace) -> bool:

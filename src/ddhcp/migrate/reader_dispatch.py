@@ -16,7 +16,7 @@ from .dnsmasq import debian, odhcpd_leases, pihole
 from .dnsmasq import leases as dnsmasq_leases
 from .dnsmasq.config import Dnsmasq
 from .dnsmasq.openwrt import OpenWrt
-from .files import Files, in_directory
+from .files import Files, in_directory, read_text
 from .format_detection import Format, detect
 from .host_network import HostNetwork
 from .ipv6 import server_duid
@@ -157,6 +157,8 @@ class _Readers:
 
     def finish(self) -> None:
         """Have the readers complete the model, and look for the old server's DUID beside its leases."""
+        for path, line in self._files.garbled:
+            self._model.note(Location(str(path), line), "", "not UTF-8, so accents are lost; save the file as UTF-8")
         model = self._model
         formats = self._formats
         model.servers += (server for kind, server in _SERVERS.items() if kind in formats)
@@ -180,7 +182,7 @@ class _Readers:
 
 def _is_ethers_or_hosts(path: Path) -> bool:
     """Return whether a file is a copy of /etc/ethers or /etc/hosts, which is read where a setting calls for it."""
-    return path.name in ("ethers", "hosts") and not _STATEMENT.search(Files().include(path))
+    return path.name in ("ethers", "hosts") and not _STATEMENT.search(read_text(path))
 
 
 def _without_backups(directory: Path) -> list[Path]:

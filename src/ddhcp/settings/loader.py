@@ -21,8 +21,9 @@ from .options import MAX_OPTIONS, OptionTable, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
 from .setting import Entries, Entry, Problem, Setting, Settings, problems_of
 from .suggestions import misplaced_setting_hint, unknown_key_message
+from .text_files import NotText, decode
 from .toml_limits import FILE, Size, TooLarge, check_limits
-from .toml_syntax import decode, syntax_hint
+from .toml_syntax import syntax_hint
 from .value_types import BadValue, excerpt, toml_key
 
 DEFAULT_PATH = Path("/etc/ddhcp/ddhcp.toml")
@@ -143,9 +144,8 @@ def parse(data: bytes, source: str, size: Size = FILE) -> Settings:
 
     try:
         text = decode(data)
-    except UnicodeDecodeError as error:
-        line = data[: error.start].count(b"\n") + 1
-        raise SettingsError([f"{source}:{line}: this is not UTF-8 text; save the file as UTF-8"]) from None
+    except NotText as error:
+        raise SettingsError([f"{source}:{error}"]) from None
     try:
         check_limits(text, size)
         table = tomllib.loads(text)

@@ -23,7 +23,7 @@ from ..daemon.links.interfaces import get_interface
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import schema
 from ..settings.addresses import THIS_SERVER_WORD
-from ..settings.toml_syntax import decode
+from ..settings.text_files import decode
 from ..store import stored_files
 from . import first_policy, local_file, summary, switches
 from .dialogue import Dialogue

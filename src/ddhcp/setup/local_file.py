@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from ..console.errors import StartError
 from ..settings import Settings, combine_own, parse
 from ..settings.line_numbers import lines_of_keys
-from ..settings.toml_syntax import decode
+from ..settings.text_files import decode
 from ..settings.value_types import toml
 from .instance import Instance, rewrite_file
 

@@ -23,7 +23,7 @@ from ..daemon.shared_config import document
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, load, schema
 from ..settings.render import to_toml_value
-from ..settings.toml_syntax import decode
+from ..settings.text_files import decode
 from ..store.location import default_stores, is_in_use, move_store, services_on, stored_pool
 from .host import Link
 from .instance import Instance, drain, store_of

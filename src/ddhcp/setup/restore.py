@@ -29,7 +29,7 @@ from ..daemon.shared_config.records import EMPTY
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, dhcp, parse, schema
 from ..settings.loader import MAX_FILE_BYTES
-from ..settings.toml_syntax import decode
+from ..settings.text_files import decode
 from ..store.backup import mark_restored
 from ..store.location import move_store
 from ..system.durable_files import make_directory, rename
@@ -187,7 +187,7 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         policy = ConfigFile(store).load().values
         dialogue.say(f"Restoring {safe(manifest.server)} as it was {age} ago: {_contents(policy)}, {leases}.")
         values = _interface_restriction(options.client_interface, parse(text, str(instance.config)), policy, dialogue)
-        text = local_file.with_values(text.decode(), values, str(path)).encode()
+        text = local_file.with_values(decode(text), values, str(path)).encode()
         require_no_other_server(parse(text, str(path)), policy, dialogue, is_accepted=options.yes)
         _install_and_start(instance, directory, text, dialogue)
     dialogue.warn(

@@ -15,7 +15,7 @@ from ..daemon.core_config import hook_command
 from ..daemon.links.interfaces import get_interface
 from ..settings import Settings, names, parse, schema
 from ..settings.line_numbers import line_of
-from ..settings.toml_syntax import decode
+from ..settings.text_files import decode
 from . import local_file, switches
 from .backup_file import SECRETS, SETTINGS, Manifest
 from .dialogue import Dialogue

@@ -27,7 +27,7 @@ from ..daemon.http.tokens import read_tokens
 from ..daemon.process.former_key import FormerKey
 from ..daemon.process.swarm_keys import key_files, signing_secret
 from ..settings import schema
-from ..settings.toml_syntax import decode
+from ..settings.text_files import decode
 from ..swarm import Key
 from ..system.durable_files import rename
 from .backup_file import REPLACED_KEYS

@@ -24,7 +24,7 @@ from ..daemon.links.interfaces import get_interface
 from ..daemon.links.stacking import is_on_batman
 from ..settings import Settings, names, schema
 from ..settings.listen_address import ANY, ListenAddress, parse_listen
-from ..settings.toml_syntax import decode
+from ..settings.text_files import decode
 from . import local_file
 from .arguments import DASHBOARD_PORT
 from .host import Link

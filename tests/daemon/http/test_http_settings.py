@@ -48,7 +48,7 @@ def test_invalid_listen_addresses_are_rejected(text: str) -> None:
         (f"ann {TOKEN}\nbob {TOKEN}".encode(), 0o600, "line 2 repeats"),
         (b"x" * 100_000, 0o600, "larger than"),
         (TOKEN.encode(), 0o644, "open to others"),
-        (b"\xff" * 20, 0o600, "plain text"),
+        (b"\xff" * 20, 0o600, "not UTF-8 text"),
         (None, 0, "umask"),
     ],
     ids=lambda value: str(value)[:20],

@@ -29,7 +29,7 @@ PORTS = json.dumps([f"text:{number}" for number in range(64)])
 POOLS = ", ".join(f'{{ prefix = "fd01:{number}::/32", length = 56 }}' for number in range(16))
 DOCUMENTS = {
     "long": (f'options.224 = "hex:{"ab" * 500_000}"', "128 KiB"),
-    "long, with escapes and a pasted space": ('a\u00a0= """' + '\\"' * 500_000 + '"""', "128 KiB"),
+    "long, with escapes": ('a = """' + '\\"' * 500_000 + '"""', "128 KiB"),
     "long number": ("a = " + "1" * 1_000_000, "128 KiB"),
     "deep": ("a = " + "[" * 300 + "]" * 300, "32 levels"),
     "lists as strings": (f'[[class]]\nsubnets = "{"1::/64 " * 1000}"\n' * 260, "250000 values"),

@@ -15,6 +15,7 @@ from urllib.parse import parse_qs
 
 from ...console.errors import StartError
 from ...console.optional_dependencies import why_unusable
+from ...settings.text_files import decode
 from ..process.secret_files import read_secret
 
 MAX_URLS: Final = 8  # each URL takes a thread, and the systemd unit allows 64 tasks
@@ -97,4 +98,4 @@ def read_destinations(path: str) -> list[Destination]:
         raise StartError(f"the URL file {path}: {error.strerror}") from None
     if len(content) > MAX_FILE_BYTES:
         raise StartError(f"the URL file {path} is larger than {MAX_FILE_BYTES} bytes; write one URL per line")
-    return parse_destinations(content.decode("utf-8-sig", errors="replace").splitlines())
+    return parse_destinations(decode(content, "replace").splitlines())

@@ -8,7 +8,7 @@ from itertools import takewhile
 from pathlib import Path
 
 from ...console.errors import StartError
-from ...settings.toml_syntax import decode
+from ...settings.text_files import NotText, decode
 from ..process.secret_files import read_secret
 
 MIN_TOKEN = 16  # characters
@@ -37,8 +37,8 @@ def read_tokens(path: str) -> Tokens:
         raise StartError(f"token file {path} is larger than {MAX_FILE_BYTES >> 10} kB; is it the right file?")
     try:
         lines = [line.split() for line in decode(content).splitlines()]
-    except UnicodeDecodeError:
-        raise StartError(f"token file {path} is not plain text") from None
+    except NotText as error:
+        raise StartError(f"token file {path}:{error}") from None
     tokens: dict[str, str] = {}
     for number, line in enumerate(lines, 1):
         if not (words := list(takewhile(lambda word: not word.startswith("#"), line))):

@@ -14,6 +14,7 @@ from ...console.errors import StartError
 from ...console.optional_dependencies import lack
 from ...dhcp import FqdnPolicy
 from ...settings import Settings, names, with_error_source
+from ...settings.text_files import decode
 from ..process.secret_files import creation_hint, read_secret
 from .ddns.reconciler import Updates
 from .ddns.tsig_key import TsigKey, parse_key
@@ -94,6 +95,6 @@ def names_config(settings: Settings) -> NamesConfig:
 def _read_key(path: str) -> TsigKey:
     content, _ = read_secret(Path(path), "TSIG key file", _MAKE_KEY, MAX_KEY_FILE_BYTES)
     try:
-        return parse_key(content.decode("utf-8-sig", "replace"))
+        return parse_key(decode(content, "replace"))
     except ValueError as error:
         raise StartError(f"TSIG key file {path}: {error}; {creation_hint(_MAKE_KEY, path)}") from None

@@ -23,8 +23,8 @@ from ...settings.loader import InvalidSettings
 from ...settings.options import code_of
 from ...settings.options6 import code6_of, option6_key, options6_table
 from ...settings.render import to_toml_table, to_toml_value
+from ...settings.text_files import decode
 from ...settings.toml_limits import SHARED
-from ...settings.toml_syntax import decode
 from ...settings.value_types import toml, toml_key
 from . import dual_stack, labels
 from .entries import DENY, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key, shared_fields, table_key, unused_key
