@@ -36,10 +36,5 @@ def wait_table() -> str:
 
 def peer_table() -> str:
     """Return the states of a partner."""
-    head = "| state | when | new clients get | their addresses are reused on expiry | a client of the partner |"
-    rows = [
-        f"| `{x.name}` | {x.meaning} | {_NEW_CLIENTS[x.rank]} | {x.reuse.value} | "
-        f"{'keeps its stored lease, or any that it renews' if x.believes else 'keeps its stored lease'} |"
-        for x in partners.PARTNER_STATES
-    ]
-    return "\n".join([head, "| --- | --- | --- | --- | --- |", *rows]) + "\n"
+    rows = [f"| `{x.name}` | {x.meaning} | {_NEW_CLIENTS[x.rank]} |" for x in partners.PARTNER_STATES]
+    return "\n".join(["| state | when | new clients get |", "| --- | --- | --- |", *rows]) + "\n"

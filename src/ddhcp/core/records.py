@@ -137,11 +137,12 @@ class StoredLease:
     ``expires_at``: the end of the lease, or of a declined address's quarantine.
     ``hostname``: as the client sent it, or b"". ``fqdn_flags``: the flags of option 81, -1 without it.
     ``relay_info``: option 82; for a slot, the encoded ``ipv6``. The constructor derives either from the other.
-    ``ipv6``: a slot's binding, None for IPv4 or if unknown. ``kept_s``: always 0.
+    ``ipv6``: a slot's binding, None for IPv4 or if unknown.
 
     ``generation``: the record's version, which grows when the holder changes.
     ``allocator``: the node that may assign the address while it is free (16 bytes, b"" for this node).
     ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the binding yet.
+    ``is_unsent``: the binding began while all partners were missing, and its record has never left this node.
     ``has_agreed``: this node has agreed with a replica to end the binding, and does not renew it.
     ``released_at``: when the client of a kept row sent its RELEASE, None if it did not.
     ``stamp``: 32 bits that change with each stored grant of this node; 0 if there was none, -1 if that is unknown.
@@ -159,7 +160,6 @@ class StoredLease:
     hostname: bytes
     granted_s: int
     held_until: float
-    kept_s: int
     generation: int
     allocator: NodeIdentity
     term_s: int
@@ -171,6 +171,7 @@ class StoredLease:
     ipv6: Binding6 | None
     stamp: int
     peer_stamps: bytes
+    is_unsent: bool
 
     @property
     def binding6(self) -> Binding6:
@@ -192,7 +193,6 @@ class StoredLease:
         hostname: bytes = b"",
         granted_s: int = 0,
         held_until: float = 0.0,
-        kept_s: int = 0,
         generation: int = 0,
         allocator: NodeIdentity = NO_PEER,
         term_s: int = 0,
@@ -204,6 +204,7 @@ class StoredLease:
         ipv6: Binding6 | None = None,
         stamp: int = -1,
         peer_stamps: bytes = b"",
+        is_unsent: bool = False,
     ) -> None:
         self.address = address
         self.identity = identity
@@ -213,7 +214,6 @@ class StoredLease:
         self.hostname = hostname
         self.granted_s = granted_s
         self.held_until = held_until
-        self.kept_s = kept_s
         self.generation = generation
         self.allocator = allocator
         self.term_s = term_s
@@ -225,6 +225,7 @@ class StoredLease:
         self.released_at = released_at
         self.stamp = stamp
         self.peer_stamps = peer_stamps
+        self.is_unsent = is_unsent
 
 
 @dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path

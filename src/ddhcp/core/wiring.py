@@ -27,6 +27,7 @@ from .bindings.lease_time import LeaseTimes
 from .bindings.node_addresses import NodeAddresses
 from .bindings.record_merge import RecordMerger
 from .bindings.record_publisher import Publisher
+from .bindings.regulars import Regulars
 from .bindings.restore import Restorer
 from .bindings.termination import Termination
 from .bindings.unclaimed_blocks import UnclaimedBlocks
@@ -194,12 +195,13 @@ class Components(State):
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
         order = GrantOrder(self)
-        agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher)
+        regulars = Regulars(self, self.usage)
+        agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher, regulars)
         merger = RecordMerger(self, order, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
         lease_times = self.lease_times = LeaseTimes(self, partners, authority, self.usage, claims, announcer)
         ack_gate = self.ack_gate = AckGate(self, lease_times, publisher)
-        termination = self.termination = Termination(self, authority, publisher, agreement)
+        termination = self.termination = Termination(self, partners, authority, publisher, agreement)
         self.address_space = AddressSpace(self, ownership)
         self.node_addresses = NodeAddresses(self, discovery, self.address_space)
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
@@ -212,7 +214,7 @@ class Components(State):
         # failover: takeover and address balancing
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels, lease_times)
         takeover = AddressTakeover(self, partners, waits, publisher)
-        balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
+        balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover, regulars)
         halves = self._halves = PrefixHalves(self, partners, waits, arbitration, unclaimed, publisher)
         self.supervisor = Supervisor(
             self,

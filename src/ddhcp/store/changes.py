@@ -73,7 +73,7 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
             leases.append((
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps,
+                row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps, row.is_unsent,
             ))  # fmt: skip
         else:
             others.append(_flatten(effect))
@@ -141,7 +141,7 @@ def _lease_of(values: tuple[Any, ...]) -> StoredLease:
     (
         row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
         row.held_until, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-        row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps,
+        row.relay_info, row.fqdn_flags, row.released_at, row.stamp, row.peer_stamps, row.is_unsent,
     ) = values  # fmt: skip
     return row
 

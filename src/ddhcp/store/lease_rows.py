@@ -46,6 +46,8 @@ _SELECT: Final = f"select {', '.join(_SELECTED)} from lease"
 _EMPTY: Final = bytearray()
 _STATES: Final = {name.encode(): name for name in ("kept", "released", "expired", "declined", "free")}
 _LEASED: Final = "leased"
+_PENDING: Final = 1  # this and the next: the bits of the column ``is_pending``
+_UNSENT: Final = 2
 _MAX_UINT32: Final = 0xFFFFFFFF
 _MAX_TEXT_BYTES: Final = 4096
 _CHADDR_BYTES: Final = 16
@@ -76,7 +78,7 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
             row.generation,
             bytearray(row.allocator) if row.allocator else _EMPTY,
             row.term_s,
-            1 if row.is_pending else 0,
+            (_PENDING if row.is_pending else 0) | (_UNSENT if row.is_unsent else 0),
             1 if row.has_agreed else 0,
             bytearray(row.relay_info) if row.relay_info else _EMPTY,
             row.fqdn_flags,
@@ -171,7 +173,8 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
     lease.generation = generation
     lease.allocator = interned.setdefault(allocator, allocator)
     lease.term_s = interned.setdefault(term_s, term_s)
-    lease.is_pending = is_pending != 0
+    lease.is_pending = (is_pending & _PENDING) != 0
+    lease.is_unsent = (is_pending & _UNSENT) != 0
     lease.has_agreed = has_agreed != 0
     lease.fqdn_flags = fqdn_flags
     lease.stamp = stamp

@@ -83,14 +83,6 @@ class Standing(Component):
         return self._forgotten_until is not None and now < self._forgotten_until
 
     @property
-    def allows_belief(self) -> bool:
-        """Whether this node may grant a silent partner's clients the addresses that they request.
-
-        At a handover, this node has promised not to.
-        """
-        return not self._has_handed_over
-
-    @property
     def is_in_doubt(self) -> bool:
         """Whether a partner may have ended this node's bindings, and is expected to tell."""
         return not self.state.allocates
@@ -155,7 +147,7 @@ class Standing(Component):
         self._alive_at = None
 
     def hand_over(self) -> None:
-        """Promise, at a clean stop, to claim no block and believe no client until this node is confirmed again."""
+        """Promise, at a clean stop, to claim no block until this node is confirmed again."""
         require(self._context.stopping, "a node hands over only when it stops")
         self._has_handed_over = True
 

@@ -360,13 +360,16 @@ class Waits(Component):
         """
         wait = NO_WAIT
         # A server that was lost before the binding began cannot have renewed it. That argument fails beside a partner
-        # that does not hear this node, since such a partner grants any client the address that it says it has.
+        # that has declared this node down, since such a partner grants any client the address that it says it has.
         began_at = LONG_AGO
-        if lease.since is not None and not self._partners.has_deaf_partner:
+        if lease.since is not None and not self._partners.is_declared_down:
             began_at = lease.since - 2 * TRANSIT_S  # the instant may stem from a delayed message
         members = replicas.members.values()
-        if began_at <= replicas.lost_at and any(self._may_have_granted(each, lease, replicas) for each in members):
+        granters = [x for x in members if began_at <= replicas.lost_at and self._may_have_granted(x, lease, replicas)]
+        if not all(self._has_seen_expire(member, lease) for member in granters):
             wait = self._for_lost_members(replicas, lacks_copy=False, lease=lease)
+        elif granters:  # they can only have resumed the binding, as they would lease a free address
+            wait = self.for_takeover(replicas)
         # The ledger may know of lost stores that the replica set has forgotten, or that were lost before its founding.
         # After a release, only a store that was lost later can have granted the address again.
         grants_matter_from = max(began_at, lease.ending.released_at if lease.ending.is_early else LONG_AGO)
@@ -374,6 +377,10 @@ class Waits(Component):
             if row.is_replaced and grants_matter_from <= row.lost_at() and self._leases.plan.is_dynamic(lease.address):
                 wait = wait.or_longer(self._for_store(row, row.loss, replicas.index, lease))
         return wait
+
+    def _has_seen_expire(self, member: StoredMember, lease: Lease) -> bool:
+        peer = self._peers.partners.get(member.node)
+        return peer is not None and peer.is_down and self._partners.has_seen_expire(peer, lease)
 
     def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a lost member can have granted or renewed a binding.

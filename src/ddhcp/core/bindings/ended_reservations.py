@@ -122,6 +122,8 @@ class EndedReservations(Component):
             # A binding that began during a partner's absence can end without that partner. But this partner may have
             # the binding too, so its beginning must count as unknown.
             lease.since = None
+            lease.is_unsent = False
+            self._publisher.save(address)
         elif self._leases.plan.is_dynamic(address):
             self._record_former_host(address, peer.address if can_pass_on else None, now)
         elif can_pass_on:  # the address is reserved for another host now, or excluded

@@ -37,13 +37,18 @@ from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .grant_order import GrantOrder, Order
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
+from .regulars import Regulars
 
 
 class ExpiryAgreement(Component):
     """Lets replicas agree that a binding has ended. It makes the transitions of ``Lease.ending``."""
 
-    def __init__(self, state: State, partners: Partners, waits: Waits, order: GrantOrder, publisher: Publisher) -> None:
+    def __init__(
+        self, state: State, partners: Partners, waits: Waits, order: GrantOrder, publisher: Publisher,
+        regulars: Regulars,
+    ) -> None:  # fmt: skip
         super().__init__(state)
+        self._regulars = regulars
         self._waits = waits
         self._order = order
         self._partners = partners
@@ -77,7 +82,7 @@ class ExpiryAgreement(Component):
         return [peer for peer in replicas.peers if not self._partners.cannot_have(peer, lease, replicas)]
 
     def due_at(self, lease: Lease, replicas: ReplicaSet) -> float:
-        """Return from when the address of an ended binding is freed, if the voters agree."""
+        """Return from when the address of an ended binding can be freed, if the voters agree."""
         wait_ends_at = self._waits.for_binding(lease, replicas).ends_at
         return wait_ends_at if lease.ending.is_early else max(wait_ends_at, lease.expires_at)
 
@@ -90,10 +95,13 @@ class ExpiryAgreement(Component):
         if not self._context.has(Safeguard.ENDED_LEASES):  # only in the simulator
             self._free(lease, replicas, now)
             return
+        voters = self.voters(lease, replicas)
         wait_ends_at = self.due_at(lease, replicas)
+        if not ending.is_early and (kept_until := self._regulars.kept_until(lease, voters, now)) > now:
+            self._regulars.note_kept(lease)
+            wait_ends_at = max(wait_ends_at, kept_until)
         if wait_ends_at > now:
             self._retry.set(replicas.index, min(wait_ends_at, self._retry.at(replicas.index)))
-        voters = self.voters(lease, replicas)
         if all(ending.has_vote_of(peer.address) for peer in voters):
             if wait_ends_at <= now:
                 self._free(lease, replicas, now)

@@ -245,7 +245,7 @@ class RecordMerger(Component):
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
         self._agreement.on_adopted(lease, record)
         self._order.learn(lease, record, sender)
-        lease.is_pending = False  # two nodes have the lease now
+        lease.is_pending = lease.is_unsent = False  # two nodes have the lease now
         if previous is None:
             is_age_of_binding = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
             lease.since = now - record.age_s if is_age_of_binding else None

@@ -126,6 +126,7 @@ class Restorer(Component):
         if row.relay_info and row.ipv6 is None:  # a program may have assigned a slot's encoded binding to it
             lease.relay_info, lease.ipv6 = read_relay_field(row.address, row.identity, row.relay_info)
         lease.is_pending = row.is_pending
+        lease.is_unsent = row.is_unsent
         lease.ending = stored_ending(row.released_at, row.has_agreed, now)
         lease.stamp = row.stamp
         lease.peer_stamps = row.peer_stamps
@@ -161,8 +162,9 @@ class Restorer(Component):
                 continue
             for address in leases.recorded(replicas.index):
                 lease = leases.binding(address)
-                if is_running and lease is not None and lease.is_pending:
-                    lease.is_pending = False  # the process that keeps the former identity has the lease too
+                if is_running and lease is not None and (lease.is_pending or lease.is_unsent):
+                    # The process that keeps the former identity has the lease too.
+                    lease.is_pending = lease.is_unsent = False
                     self._publisher.save(address)
                 if leases.allocator(address) == SELF:
                     leases.set_version(address, leases.generation(address), former)

@@ -16,6 +16,7 @@ from typing import Final
 from ...dhcp import keys
 from ...primitives.identifiers import Address, BlockIndex
 from ..authority.authority import Authority
+from ..authority.partners import Partners
 from ..formatting import mac_text
 from ..pool import dotted
 from ..state.blocks import TRANSIT_S
@@ -36,8 +37,11 @@ DECLINED_WITHIN_S: Final = 30.0
 class Termination(Component):
     """Ends address bindings on release, decline, expiry or conflict."""
 
-    def __init__(self, state: State, authority: Authority, publisher: Publisher, agreement: ExpiryAgreement) -> None:
+    def __init__(
+        self, state: State, partners: Partners, authority: Authority, publisher: Publisher, agreement: ExpiryAgreement
+    ) -> None:
         super().__init__(state)
+        self._partners = partners
         self._authority = authority
         self._publisher = publisher
         self._agreement = agreement
@@ -141,7 +145,10 @@ class Termination(Component):
     def _quarantine(self, address: Address, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
         """Withhold an address from other clients for the probation period, and at least until ``until``."""
         probation_ends = max(until, now + self._conflicts.probation_s)
-        self._leases.bind(address, identity, chaddr, DECLINED, probation_ends)
+        is_new = self._leases.binding(address) is None
+        lease = self._leases.bind(address, identity, chaddr, DECLINED, probation_ends)
+        if is_new:
+            lease.is_unsent = self._partners.are_all_missing
         self._publisher.publish(address, REASSIGN, now)
         self._leases.extend_quarantine(address, until)
 

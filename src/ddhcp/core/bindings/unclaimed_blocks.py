@@ -1,9 +1,9 @@
 """Begin to store a block that no reachable node serves, in order to grant a single lease in it.
 
 Normally a node claims a block before it leases any address there, which may need a silent partner's consent. Two kinds
-of client need not wait for that: a reserved host, and a client that renews an address which the silent partner may have
-granted (the client is *believed*). For them, this file creates the block's replica set without a claim. No node assigns
-the block's other addresses.
+of client need not wait for that: a reserved host, and a client that renews an address which a partner may have granted
+before it was declared down (the client is *believed*). For them, this file creates the block's replica set without a
+claim. No node assigns the block's other addresses.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class UnclaimedBlocks(Component):
             self._open(index, [peer for peer in self._peers.partners.values() if peer.address == owner])
 
     def open_for_belief(self, address: Address, now: float) -> None:
-        """Begin to store the block of an address that a silent partner may have claimed and leased unnoticed.
+        """Begin to store the block of an address that a partner which is down may have leased unnoticed.
 
         This grants nothing. ``Authority.believes`` then decides about the client, which it can only in a stored block.
         """

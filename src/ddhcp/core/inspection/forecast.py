@@ -122,7 +122,9 @@ class ForecastInspection(Component):
 
     def of_renewals(self, lease: Lease, now: float) -> Forecast:
         """Return the wait for the missing servers that may have renewed a binding."""
-        return self._if_lost(self._missing_voters(lease), self._context.pool.index_of(lease.address), lease, now)
+        missing = self._missing_voters(lease)
+        is_like_free = all(self._partners.has_seen_expire(peer, lease) for peer in missing)
+        return self._if_lost(missing, self._context.pool.index_of(lease.address), None if is_like_free else lease, now)
 
     def down_at(self, peer: Peer, index: BlockIndex | None, now: float) -> float:
         """Return when the timer counts a missing peer as down in a stored block, or else everywhere."""
@@ -176,7 +178,10 @@ class ForecastInspection(Component):
         is_dated = self._context.has_clock_run_since(released_at)
         were_silent = all(is_dated and self._partners.is_silent_since(peer, released_at) for peer in must_agree)
         ends_by_release = is_released and were_silent
-        if not ends_by_release and self.is_releasable(address, now):
+        has_expired = lease.state is KEPT and lease.expires_at <= now
+        if has_expired and all(self._partners.has_seen_expire(peer, lease) for peer in must_agree):
+            forecast |= Forecast(wait_s=max(renewed.wait_s, wait_s))  # a release would end it no sooner
+        elif not ends_by_release and self.is_releasable(address, now):
             forecast |= Forecast(needs_release=True)
         elif not ends_by_release:  # the lease must expire, and so must any renewal by a missing server
             left_s = lease.expires_at + margin_s(lease) - now

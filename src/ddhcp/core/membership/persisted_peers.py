@@ -217,7 +217,7 @@ class PersistedPeers(Component):
         while self._times.mesh.unsaved:
             self._save_terms(self._times.mesh.unsaved.pop(), now)
         if self._peers.partners:
-            self.save_partners(now, step_s=self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
+            self.save_partners(now, step_s=self._context.down_after_s(0, None) / SILENCE_STEPS)
         if now >= self._mesh_checked_at + MESH_CHECK_S:
             self.save_mesh_silences(now, step_s=MAX_SILENCE_STEP_S)
         if now >= self._save_new_at:

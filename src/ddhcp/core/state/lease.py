@@ -67,7 +67,8 @@ class Lease:
     ``expires_at``: the end of the offer, lease or quarantine.
     ``granted_s``, ``held_until``: a renewal needs no write to the store if it is at most ``granted_s`` long and ends by
     ``held_until``. A ``held_until`` of 0 forces a write. For an offer, a ``granted_s`` above 0 limits the first lease.
-    ``since``: when the binding began, None if unknown.
+    ``since``: when the binding began, None if unknown. ``has_returned``: its client has had the address before.
+    ``awaits_return``: it has expired, and is KEPT only because its client is a regular (``bindings/regulars.py``).
     ``renewed_at``: the last grant by any member. ``granted_at``: the last grant by this process.
     ``acked_s``: the length of that grant; 0 if the expiry has since been set in another way.
     ``last_ack_at``, ``last_ack_s``: the latest known ACK by any member, and its length or more; 0 if none is known.
@@ -79,9 +80,10 @@ class Lease:
     """
 
     __slots__ = (
-        "acked_s", "address", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at", "granted_s", "held_until",
-        "hostname", "identity", "ipv6", "is_pending", "last_ack_at", "last_ack_s", "moved_at", "peer_stamps", "place",
-        "placed_at", "relay_info", "renewed_at", "scheduled_at", "since", "stamp", "state", "term_s",
+        "acked_s", "address", "awaits_return", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at",
+        "granted_s", "has_returned", "held_until", "hostname", "identity", "ipv6", "is_pending", "is_unsent",
+        "last_ack_at", "last_ack_s", "moved_at", "peer_stamps", "place", "placed_at", "relay_info", "renewed_at",
+        "scheduled_at", "since", "stamp", "state", "term_s",
     )  # fmt: skip
 
     def __init__(self, address: Address, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
@@ -97,7 +99,7 @@ class Lease:
         self.ipv6: Binding6 | None = None
         self.fqdn_flags = -1
         self.term_s = 0
-        self.is_pending = False
+        self.is_pending = self.is_unsent = self.has_returned = self.awaits_return = False
         self.ending = NOT_ENDING
         self.stamp = 0
         self.peer_stamps = b""
@@ -183,10 +185,16 @@ class Lease:
         return StoredLease(
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
             self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0,
-            0,  # kept_s
             generation, allocator, self.term_s, self.is_pending, self.ending.has_agreed, self.relay_info,
-            self.fqdn_flags, released_at, self.ipv6, self.stamp, self.peer_stamps,
+            self.fqdn_flags, released_at, self.ipv6, self.stamp, self.peer_stamps, self.is_unsent,
         )  # fmt: skip
+
+    def shown(self) -> StoredLease:
+        """Return this binding as people and programs see it. One that only awaits its client has expired."""
+        row = self.stored()
+        if self.awaits_return and self.state is KEPT:
+            row.state = LeaseState.EXPIRED.value
+        return row
 
     def mark_unsaved(self) -> None:
         """Have the next grant stored and replicated, because the stored row no longer describes this lease."""

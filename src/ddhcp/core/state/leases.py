@@ -188,11 +188,15 @@ class LeaseTable(FreeAddresses):
         return self._blocks[index].recorded()
 
     def used_in_scope(self, scope: ScopeNumber) -> int:
-        """Return how many dynamic addresses of a scope are bound in the stored blocks."""
+        """Return how many dynamic addresses of a scope are leased or declined in the stored blocks."""
         return self._subnets[scope].used
 
+    def kept_in_scope(self, scope: ScopeNumber) -> int:
+        """Return how many dynamic addresses of a scope have a binding that has ended, and are not free yet."""
+        return self._subnets[scope].kept
+
     def own_in_scope(self, scope: ScopeNumber) -> int:
-        """Return how many dynamic addresses of a scope are bound in the blocks that this node announces."""
+        """Return how many dynamic addresses of a scope are in use in the blocks that this node announces."""
         return self._subnets[scope].own
 
     def allocated_in_scope(self, scope: ScopeNumber) -> int:
@@ -393,6 +397,9 @@ class LeaseTable(FreeAddresses):
                 lease.fqdn_flags = -1
                 lease.renewed_at = LONG_AGO
                 lease.last_ack_s = 0
+                lease.has_returned = False
+            elif lease.state is KEPT or not is_taken(lease.state):
+                lease.has_returned = True
             if not is_taken(lease.state):  # a new binding begins
                 lease.granted_at = LONG_AGO
                 lease.term_s = 0
@@ -405,6 +412,7 @@ class LeaseTable(FreeAddresses):
             lease.state = state
             lease.expires_at = expires_at
             lease.acked_s = 0
+            lease.awaits_return = False
             lease.ending = NOT_ENDING
         if hostname and hostname != lease.hostname:
             lease.mark_unsaved()
@@ -419,6 +427,7 @@ class LeaseTable(FreeAddresses):
         """Set a free address aside for a client. Its last client is remembered until the offer is accepted."""
         former = self.at(address)
         require(former is None or former.state not in HELD, "an address that a client holds is not offered")
+        has_returned = False
         if former is not None and not is_taken(former.state):
             self.forget(former)
             self._displaced[address] = former
@@ -426,7 +435,10 @@ class LeaseTable(FreeAddresses):
                 self._note_former(former)
             if relation(former, identity, chaddr).owns:
                 hostname = hostname or former.hostname
-        return self.bind(address, identity, chaddr, OFFERED, expires_at, hostname)
+                has_returned = True
+        offer = self.bind(address, identity, chaddr, OFFERED, expires_at, hostname)
+        offer.has_returned = has_returned
+        return offer
 
     def _note_former(self, lease: Lease) -> None:
         bindings = self.offered_count + self.leased_count + self.replica_count
@@ -503,7 +515,7 @@ class LeaseTable(FreeAddresses):
         self._count(lease, lease.state, state)
         lease.state = state
         lease.ending = NOT_ENDING
-        lease.is_pending = False
+        lease.is_pending = lease.is_unsent = False
 
     def keep(self, lease: Lease, until: float) -> None:
         """Mark a lease as ended but not yet freed (KEPT); its client may use the address up to ``until``."""
@@ -572,7 +584,7 @@ class LeaseTable(FreeAddresses):
             "leases are counted",
         )
         for subnet in self._subnets:
-            require(subnet.used == used[subnet.scope], "a scope counts its bindings")
+            require(subnet.used + subnet.kept == used[subnet.scope], "a scope counts its bindings")
             require(all(self.at(x.address) is x for x in subnet.clients.leases()), "only current bindings are found")
 
     def _count(self, lease: Lease, old: LeaseState | None, new: LeaseState | None) -> None:
@@ -618,13 +630,16 @@ class LeaseTable(FreeAddresses):
             block.offered += change
             self.offered_count += change
             return
-        if self.plan.is_dynamic(address):
+        if not self.plan.is_dynamic(address):
+            if address >= FIRST_SLOT and self.plan.scope_at(address) is None:
+                self.strays_version += 1
+        elif state is KEPT:
+            subnet.kept += change
+        else:
             subnet.used += change
             if block.is_own:
                 subnet.own += change
                 self.usage_version += 1
-        elif address >= FIRST_SLOT and self.plan.scope_at(address) is None:
-            self.strays_version += 1
         if state is DECLINED:
             self.declined_count += change
         elif state is LEASED:

@@ -30,7 +30,8 @@ class SubnetLeases:
     ``are_vacated_sorted``: those of rank ``VACATED`` stand in the order in which their leases ended.
     ``with_free``: the number of the trusted ones, by block.
     ``free_elsewhere``: by node, how many free addresses only that node may allocate.
-    ``used``: how many dynamic addresses are bound. ``own``: how many of those are in blocks that this node announces.
+    ``used``: how many dynamic addresses are leased or declined. ``own``: those in blocks that this node announces.
+    ``kept``: how many have a binding that has ended, and are not free yet.
     ``offers``: the offered addresses, the oldest first.
     ``allocated``: how many free addresses this node has ever offered or bound.
     """
@@ -43,6 +44,7 @@ class SubnetLeases:
         "deferred",
         "free_count",
         "free_elsewhere",
+        "kept",
         "max_vacated",
         "offers",
         "own",
@@ -55,7 +57,7 @@ class SubnetLeases:
     def __init__(self, scope: ScopeNumber) -> None:
         self.scope = scope
         self.clients = ClientIndex()
-        self.free_count = self.used = self.own = self.allocated = 0
+        self.free_count = self.used = self.kept = self.own = self.allocated = 0
         self.with_free: dict[BlockIndex, int] = {}
         self.deferred: dict[float, dict[Address, None]] = {}
         self.are_vacated_sorted = True

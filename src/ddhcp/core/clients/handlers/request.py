@@ -231,8 +231,8 @@ class RequestHandler(Component):
     def _decide(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
         """Grant, refuse or forward a request for ``address``, as ``Eligibility`` rules."""
         # In two cases this node may grant a lease in a block that it does not store yet, and must first *open* the
-        # block: for a reserved address, and when it *believes* a renewing client that an unreachable partner has
-        # granted the address.
+        # block: for a reserved address, and when it *believes* a renewing client that a partner which is down
+        # has granted the address.
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
         elif (
