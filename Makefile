@@ -149,9 +149,10 @@ build/image.stamp: build/compose.stamp tools/container-image tools/podman $(wild
 build/compiled.stamp: build/packages.stamp
 	@rm -rf build/compiled
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --target build/compiled dist/*manylinux*.whl
+	@cp -r src/ddhcp/sim build/compiled/ddhcp
 	@touch $@
 
-compiled: build/compiled.stamp ## build the wheels, and unpack the compiled one in build/compiled
+compiled: build/compiled.stamp ## build the wheels, and unpack the compiled one in build/compiled, with the simulator
 
 demo: venv ## watch a client keep its address while it roams through a mesh of three nodes
 	@tools/as-owner tools/unpack demo || echo "Going on with the programs that this machine has."

@@ -1,7 +1,7 @@
 """Build ddhcp: as pure Python, or on request with the packet path compiled to C extensions by mypyc.
 
 The Python sources are always included, so the package also runs on a Python for which it was not compiled.
-DDHCP_COMPILE selects the build: unset or "0" pure Python; "1" compiled; "simulator" with the simulator compiled too.
+DDHCP_COMPILE selects the build: unset or "0" pure Python; "1" compiled; "simulator" also has the simulator, compiled.
 
 Rules for the compiled modules:
 
@@ -31,7 +31,7 @@ from concurrent.futures import ThreadPoolExecutor
 from importlib.util import find_spec
 from pathlib import Path
 
-from setuptools import Distribution, Extension, setup
+from setuptools import Distribution, Extension, find_namespace_packages, setup
 from setuptools.command.build import build
 from setuptools.command.build_ext import build_ext
 
@@ -53,12 +53,14 @@ MODULES = {
     "daemon/runtime": "guarded_node muted_senders",
     "primitives": "histogram identifiers octets",
     "store": "changes committer lease_rows",
-    "sim": "outbox",  # subclasses a compiled class
+    "testbed/virtual": "outbox",  # subclasses a compiled class
 }
-SIMULATOR = {"sim": "classic clock disk engine host machine network observer"}
+SIMULATOR = {"sim": "classic clock engine host machine network observer"}
 
 BUILD_MODE = os.environ.get("DDHCP_COMPILE") or "0"
 BUILD_MODES = ("0", "1", "simulator")
+# The simulator is a tool for development, which runs from a checkout.
+LEFT_OUT = ["*.__pycache__"] if BUILD_MODE == "simulator" else ["*.__pycache__", "ddhcp.sim", "ddhcp.sim.*"]
 PROGRESS_STEPS = 20
 # Hidden symbols let internal calls bypass the PLT, and -fno-plt those into Python. Warnings about generated C are of no
 # use. -O1 suffices: -O2 with LTO saves only 2 % of the daemon's CPU time, and takes half as long again to compile.
@@ -216,6 +218,8 @@ class MypycBuild(build_ext):
 
 
 setup(
+    package_dir={"": "src"},
+    packages=find_namespace_packages("src", include=["ddhcp", "ddhcp.*"], exclude=LEFT_OUT),
     distclass=MypycDistribution,
     cmdclass={"build": FreshBuild, "build_ext": MypycBuild},
     setup_requires=[mypy_requirement()] if should_compile() and find_spec("mypyc") is None else [],

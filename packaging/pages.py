@@ -25,7 +25,6 @@ from ddhcp.settings.render import default_of, needs_restart, settings_in
 from ddhcp.settings.schema import ENTRIES, TABLES
 from ddhcp.settings.setting import Setting
 from ddhcp.setup.arguments import add_commands
-from ddhcp.sim.main import build_parser as sim_parser
 from ddhcp.testbed.main import build_parser as testbed_parser
 
 
@@ -44,13 +43,12 @@ PROGRAMS: tuple[tuple[str, Callable[[], argparse.ArgumentParser], int, str], ...
     ("ddhcp-import", import_parser, 8, "import another DHCP server's configuration and leases"),
     ("ddhcp-install", install_parser, 8, "install the systemd unit after pip, pipx or uv"),
     ("ddhcp-plan", plan_parser, 1, "recommend pool size and block size for a mesh"),
-    ("ddhcp-sim", sim_parser, 1, "simulate ddhcp swarms with fault injection"),
     ("network-test", testbed_parser, 1, "try ddhcp in network namespaces"),
 )
 COMPLETIONS = {"bash": "bash/{}", "zsh": "zsh/_{}", "fish": "fish/{}.fish"}
 PATHS = ("PATH", "FILE")
 CHOICE = re.compile(r"[a-z-]+(\|[a-z-]+)+")
-SEE_ALSO = "ddhcp(8), ddhcpctl(8), ddhcp-import(8), ddhcp.toml(5), ddhcp-plan(1), ddhcp-sim(1), network-test(1)"
+SEE_ALSO = "ddhcp(8), ddhcpctl(8), ddhcp-import(8), ddhcp.toml(5), ddhcp-plan(1), network-test(1)"
 
 
 SETTINGS_INTRODUCTION = (

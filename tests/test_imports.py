@@ -38,7 +38,7 @@ LAYERS = {
 SUBPACKAGE_LAYERS = {
     "ddhcp": (
         "primitives system console dhcp dhcp6 swarm core control_protocol settings store ctl daemon setup migrate plan "
-        "sim testbed"
+        "testbed sim"
     ),
     "ddhcp.core": (
         "ipv6 definitions identity state authority membership ownership replication bindings failover roaming "

@@ -14,12 +14,13 @@ from ddhcp.console.optional_dependencies import OLDEST, install_hint, lack
 
 ROOT = Path(__file__).resolve().parent.parent
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-COMMANDS = sorted(PROJECT["scripts"])
+SCRIPTS = PROJECT["scripts"] | {"ddhcp-sim": "ddhcp.sim.main:main"}
+COMMANDS = sorted(SCRIPTS)
 
 
 def run(name: str, *words: str, packages: Path = ROOT / "src") -> subprocess.CompletedProcess[str]:
     """Run a command with only the standard library and ``packages``."""
-    module = PROJECT["scripts"][name].partition(":")[0]
+    module = SCRIPTS[name].partition(":")[0]
     program = f"import sys; sys.path.append({str(packages)!r}); from {module} import main; sys.exit(main())"
     command = [sys.executable, "-S", "-I", "-c", program, *words]
     return subprocess.run(command, capture_output=True, text=True, check=False)

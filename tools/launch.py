@@ -56,6 +56,7 @@ def main() -> int:
         print(f"{name}: cannot build .venv; mend the cause above, and run `tools/venv` in {ROOT}", file=sys.stderr)
 
     scripts = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"]
+    scripts["ddhcp-sim"] = "ddhcp.sim.main:main"  # only a checkout has the simulator
     module, _, function = scripts[name].partition(":")
     sys.argv = [name, *words]
     try:

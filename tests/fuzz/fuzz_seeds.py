@@ -126,10 +126,10 @@ def _session() -> list[bytes]:
         bytes((11, 0, code - 1, size, *range(1, size + 1))) for code in (1, 3, 28, 51, 54, 67) for size in (0, 5)
     )
     # Authenticated unicasts from peer 0: HELLO, a lease query, a replicated lease and a differing subnet list.
-    hello, memo = (4, 1, 1, 0, 0, 0, 1), (17, 0, 0, 0, 0, 1, 1)
+    hello, memo = (4, 1, 1, 0, 0, 1), (13, 0, 0, 0, 0, 1, 1)
     members, record = (1, 1, 0, 1, 1, 0, 1, 1, 0, 0, 0, 0), (1, 2, 1, 1, 8, 0, 4, 4, 1, 1, 0, 0, 0)
-    sync = (18, 0, 1, 0, 1, 0, *members, 6, 1, 1, 1, 4, 1, 1, *record)
-    subnets = (19, 1, 9, 2, 1, 1, 0, *bytes(6), 1)
+    sync = (14, 0, 1, 0, 1, 0, *members, 6, 1, 1, 1, 4, 1, 1, *record)
+    subnets = (15, 1, 9, 2, 1, 1, 0, *bytes(6), 1)
     replica = b"".join(bytes((4, 0, 0, *message, 1)) for message in (hello, memo, sync, subnets))
     sequences = (
         replica + join + keep,

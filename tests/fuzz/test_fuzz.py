@@ -75,7 +75,8 @@ def test_seeds_parse() -> None:
         kinds.add(header.command)
         if isinstance(message, swarm.Extension) and message.command not in (swarm.SEALED, ENVELOPE):
             swarm.read_extension(message)
-    assert kinds > set(range(swarm.FIRST_EXTENSION, swarm.LAST_EXTENSION + 1)) - {swarm.SEALED}, (
+    unassigned = {33, 34, 38, 39}
+    assert kinds > set(range(swarm.FIRST_EXTENSION, swarm.LAST_EXTENSION + 1)) - {swarm.SEALED, *unassigned}, (
         "every kind of extension"
     )
 

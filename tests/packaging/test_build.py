@@ -39,6 +39,7 @@ def test_the_default_build_is_pure_python_and_has_nothing_of_an_earlier_one(tmp_
     built = install(tmp_path, CC="false")
     assert built.returncode == 0, built.stderr
     assert not (tmp_path / "target/ddhcp/removed.py").exists()
+    assert not (tmp_path / "target/ddhcp/sim").exists()
     command = [sys.executable, "-m", "ddhcp.daemon.main", "--version"]
     environment = os.environ | {"PYTHONPATH": str(tmp_path / "target")}
     assert subprocess.check_output(command, env=environment, text=True).endswith("(pure Python)\n")

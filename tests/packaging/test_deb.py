@@ -64,10 +64,10 @@ def installed(directory: Path) -> Iterator[Machine]:
 
 
 def test_programs_pages_and_completions_are_installed(machine: Machine) -> None:
-    for program in ("ddhcp", "ddhcpctl", "ddhcpdctl", "ddhcp-plan", "ddhcp-sim", "network-test"):
+    for program in ("ddhcp", "ddhcpctl", "ddhcpdctl", "ddhcp-plan", "network-test"):
         machine.run(f"/usr/bin/{program}", "--help")
     assert re.fullmatch(r"ddhcp [0-9.]+ \(compiled\)\n", machine.run("/usr/bin/ddhcp", "--version"))
-    for page in ("man8/ddhcp.8", "man8/ddhcpctl.8", "man5/ddhcp.toml.5", "man1/ddhcp-plan.1", "man1/ddhcp-sim.1"):
+    for page in ("man8/ddhcp.8", "man8/ddhcpctl.8", "man5/ddhcp.toml.5", "man1/ddhcp-plan.1"):
         assert machine.path(f"/usr/share/man/{page}.gz").exists()
     for place in ("bash-completion/completions/ddhcpctl", "zsh/vendor-completions/_ddhcpctl"):
         assert machine.path(f"/usr/share/{place}").exists()
@@ -86,10 +86,6 @@ def test_programs_use_the_bundled_libraries(machine: Machine) -> None:
     machine.path("/tmp/ddhcp").write_text(probe)
     machine.run("chmod", "755", "/tmp/ddhcp")
     assert machine.run("/tmp/ddhcp") == "/usr/lib/ddhcp/ddhcp/__init__.py /usr/lib/ddhcp/rich/__init__.py\n"
-
-
-def test_the_simulator_runs_on_the_compiled_core(machine: Machine) -> None:
-    assert "violations: none" in machine.run("/usr/bin/ddhcp-sim", "--nodes", "3", "--clients", "3", "--faults", "none")
 
 
 def test_the_examples_are_valid(machine: Machine) -> None:

@@ -26,7 +26,7 @@ SHELLS = {
         "fpath=('{0}'/zsh $fpath); autoload -Uz compinit; compinit -u -D",
     ),
 }
-PROGRAMS = ("ddhcp", "ddhcpctl", "ddhcp-plan", "ddhcp-sim", "network-test")
+PROGRAMS = ("ddhcp", "ddhcpctl", "ddhcp-plan", "network-test")
 TYPED = [
     ("ddhcpctl expl", "explain"),
     ("ddhcpctl leases --state dec", "declined"),
@@ -34,7 +34,6 @@ TYPED = [
     ("ddhcp --key-mode mix", "mixed"),
     ("ddhcp -F swa", "swarm.toml"),
     ("ddhcp-plan --node", "--nodes"),
-    ("ddhcp-sim --scena", "--scenario"),
     ("network-test lifec", "lifecycle"),
 ]
 

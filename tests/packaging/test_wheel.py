@@ -28,7 +28,6 @@ PROGRAMS = {
     "ddhcp-import",
     "ddhcp-install",
     "ddhcp-plan",
-    "ddhcp-sim",
     "network-test",
 }
 DASHBOARD = "from ddhcp.daemon.http import service; import importlib.resources as r; "

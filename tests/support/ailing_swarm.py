@@ -14,9 +14,9 @@ from ddhcp.core import events as e
 from ddhcp.daemon.runtime.starvation import Starvation
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.sim.outbox import HostOutbox
 from ddhcp.store.committer import STALLED_AFTER_S
 from ddhcp.store.pace import SLOW_AFTER_S, Pace
+from ddhcp.testbed.virtual.outbox import HostOutbox
 from support.virtual_lan import FIRST_SERVER
 from support.virtual_swarm import VirtualSwarm
 

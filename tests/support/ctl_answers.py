@@ -51,6 +51,7 @@ DECISION = {
 EVENT = {"seq": 7, "time": 1.0, "level": "info", "event": "lease-granted", "fields": {"name": EVIL, "blocks": [1, 2]}}
 ANSWERS: dict[str, Any] = {
     "status": STATUS,
+    "subnets": {"subnets": []},
     "map": MAP,
     "blocks": {
         "blocks": [BLOCK, BLOCK | {"index": 70, "state": 2, "state_name": "claimed", "leased": None}],

@@ -1,4 +1,4 @@
-"""Where the system refuses namespaces, the demo says so and runs in the simulator."""
+"""Where the system refuses namespaces, the demo says so and runs in a virtual swarm."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from unittest import mock
 
 import pytest
 
-from ddhcp.sim.world import World
 from ddhcp.testbed import kernel
 from ddhcp.testbed.main import main
+from ddhcp.testbed.simulated_demo import SimulatedDemo
 
 
 @pytest.fixture(autouse=True)
@@ -31,6 +31,6 @@ def test_a_simulated_client_keeps_its_address(capsys: pytest.CaptureFixture[str]
 def test_an_unanswered_client_fails_the_demo(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(World, "crash", lambda world, number: world.hosts[2].crash())
+    monkeypatch.setattr(SimulatedDemo, "_kill", lambda demo, realm: demo._mesh.stopped.add(2))
     assert main(["demo"]) == 1
     assert "node 2 did not renew" in capsys.readouterr().out

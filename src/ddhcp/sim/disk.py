@@ -1,54 +1,14 @@
-"""Model a node's lease database in memory: the rows that survive a crash of a simulated machine."""
+"""The lease store of a simulated machine, which the checkers can ask for a client's lease."""
 
 from __future__ import annotations
 
-from ..core import effects as f
-from ..core.events import Start
-from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
+from ..testbed.virtual.disk import VirtualDisk
 from .addresses import is_ipv6, leasable, table_key
 from .topology import duid_of
 
 
-class Disk:
-    """The committed rows of a simulated lease store.
-
-    Stored times need no conversion, since the simulated boot-time clock continues across reboots. The daemon's store
-    gives the core the same impression.
-    """
-
-    def __init__(self, *, is_damaged: bool = False) -> None:
-        self.is_damaged = is_damaged  # the store is unreadable; the next start replaces it with an empty one
-        self.blocks: dict[int, StoredBlock] = {}
-        self.leases: dict[int, StoredLease] = {}
-        self.claims: dict[int, StoredClaim] = {}
-        self.peers: dict[bytes, StoredPeer] = {}
-        self.replica_sets: dict[int, StoredReplicaSet] = {}
-        self.node: StoredNode | None = None
-
-    def apply(self, effect: f.StoreEffect) -> None:
-        """Apply one lease store write to the simulated disk."""
-        if isinstance(effect, f.SaveLease):
-            self.leases[effect.lease.address] = effect.lease
-        elif isinstance(effect, f.SaveNode):
-            self.node = effect.node
-        elif isinstance(effect, f.SaveReplicaSet):
-            self.replica_sets[effect.replica_set.index] = effect.replica_set
-        elif isinstance(effect, f.ForgetReplicaSet):
-            self.replica_sets.pop(effect.index, None)
-        elif isinstance(effect, f.SaveBlock):
-            self.blocks[effect.block.index] = effect.block
-        elif isinstance(effect, f.ForgetLease):
-            self.leases.pop(effect.address, None)
-        elif isinstance(effect, f.ForgetBlock):
-            self.blocks.pop(effect.index, None)
-        elif isinstance(effect, f.SaveClaim):
-            self.claims[effect.claim.index] = effect.claim
-        elif isinstance(effect, f.SavePeer):
-            self.peers[effect.peer.address] = effect.peer
-        elif isinstance(effect, f.ForgetPeer):
-            self.peers.pop(effect.address, None)
-        elif isinstance(effect, f.ForgetClaim):
-            self.claims.pop(effect.index, None)
+class Disk(VirtualDisk):
+    """The rows that survive a crash of a simulated machine."""
 
     def has_lease(self, address: int, chaddr: bytes) -> bool:
         """Return whether an address is stored as leased to this hardware address."""
@@ -58,26 +18,3 @@ class Disk:
             is_same = (leasable(binding.address, binding.length), binding.duid) == (address, duid_of(chaddr))
             return is_same and lease.state == "leased"
         return lease is not None and lease.chaddr == chaddr and lease.state == "leased"
-
-    def start_event(self) -> Start:
-        """Return the event that restores a node from this disk."""
-        return Start(
-            tuple(block for _, block in sorted(self.blocks.items())),
-            tuple(lease for _, lease in sorted(self.leases.items())),
-            tuple(claim for _, claim in sorted(self.claims.items())),
-            tuple(peer for _, peer in sorted(self.peers.items())),
-            tuple(replica_set for _, replica_set in sorted(self.replica_sets.items())),
-            self.node,
-            self.is_damaged,
-        )
-
-    def copy(self) -> Disk:
-        """Return a snapshot of the simulated disk."""
-        disk = Disk(is_damaged=self.is_damaged)
-        disk.blocks = dict(self.blocks)
-        disk.leases = dict(self.leases)
-        disk.claims = dict(self.claims)
-        disk.peers = dict(self.peers)
-        disk.replica_sets = dict(self.replica_sets)
-        disk.node = self.node
-        return disk

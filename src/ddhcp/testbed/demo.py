@@ -63,7 +63,7 @@ def run(program: Program | None = None) -> int:
 
 
 def _simulate(console: Narrator, refusal: OSError) -> int:
-    from .simulated_demo import SimulatedDemo  # lazy: the real demo does not need the simulator
+    from .simulated_demo import SimulatedDemo  # lazy: the real demo does not need the core
 
     console.print(
         f"This system refuses network namespaces ({kernel.refusal_cause(refusal)}), so the demo is simulated: "

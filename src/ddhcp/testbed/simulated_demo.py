@@ -1,4 +1,4 @@
-"""The demo's roaming and failure in the simulator, for systems that refuse network namespaces.
+"""The demo's roaming and failure in a virtual swarm, for systems that refuse network namespaces.
 
 ``demo.py`` falls back to this. A client moves through three *realms*, each the client network of one node, and keeps
 its address although the first node fails.
@@ -6,14 +6,44 @@ its address although the first node fails.
 
 from __future__ import annotations
 
-from ..sim.addresses import as_text
-from ..sim.client import Client
-from ..sim.scenario_runner import ScenarioRunner
-from ..sim.setup import Setup
-from .demo_story import FAILURE, FIRST_MOVE, REALMS, SECOND_MOVE, DemoFailed, Narrator
+import random
 
-_SETUP = Setup(nodes=REALMS, clients=0, block_bits=3, learning=False, script=())
+from ..core import Node, NodeConfig, Pool, dotted
+from ..core import effects as f
+from ..core import events as e
+from ..dhcp import Message, parse_udp_frame
+from ..primitives.identifiers import Address
+from .demo_story import FAILURE, FIRST_MOVE, REALMS, SECOND_MOVE, DemoFailed, Narrator
+from .dhcpclient import DhcpClient
+from .virtual.swarm import Swarm
+
+_CONFIG = NodeConfig(Pool(Address(0x0A000000), 20, 8), tentative_timeout_s=3, learning_phase=False)
 _STEP_S = 10.0
+_TICK_S = 0.01
+
+
+class _Mesh(Swarm):
+    """The nodes, and one client that is in ``realm``."""
+
+    def __init__(self) -> None:
+        super().__init__(now=0.0)
+        self.client = DhcpClient(b"\x02\xdd\xc0\x04\0\0", random.Random(0))
+        self.realm = 0
+
+    def run_step(self) -> None:
+        """Let time pass, and carry the client's frames to the node of its realm."""
+        until = self.now + _STEP_S
+        while self.now < until:
+            self.client.poll(self.now)
+            while self.client.outbox:
+                packet = parse_udp_frame(self.client.outbox.pop(0))
+                if packet is not None and self.realm not in self.stopped:
+                    self.feed(self.realm, e.DhcpReceived(self.link, packet.payload, packet.source, packet.destination))
+            self.run_until(self.now + _TICK_S)
+
+    def _on_reply(self, number: int, effect: f.SendDhcp) -> None:
+        if number == self.realm:
+            self.client.handle(Message.decode(effect.payload), self.client_link(number).mac, self.now)
 
 
 class SimulatedDemo:
@@ -21,45 +51,49 @@ class SimulatedDemo:
 
     def __init__(self, narrator: Narrator) -> None:
         self._narrator = narrator
-        self._runner = ScenarioRunner(_SETUP, seed=0, without=frozenset())
-        self._world = self._runner.simulation
+        self._mesh = _Mesh()
 
     def run_steps(self) -> None:
         """Run all steps of the demo. Raises :class:`DemoFailed` at the first failure."""
         self._start_nodes()
-        client = self._first_lease()
-        self._move(client, 1, FIRST_MOVE)
+        self._first_lease()
+        self._move(1, FIRST_MOVE)
         self._heading(FAILURE)
-        self._world.crash(0)
-        self._move(client, 2, SECOND_MOVE)
-        if violated := self._runner.invariants():
-            raise DemoFailed(f"the simulator found violations of {', '.join(violated)}")
+        self._kill(0)
+        self._move(2, SECOND_MOVE)
 
     def _heading(self, text: str) -> None:
         self._narrator.heading(f"Simulated: {text}")
 
     def _start_nodes(self) -> None:
         self._heading(f"A node starts in each of {REALMS} realms (client networks).")
-        self._runner.start(*range(REALMS))
-        self._runner.run(_STEP_S)
-        self._narrator.blocks({realm: sorted(host.owned_blocks()) for realm, host in self._world.hosts.items()})
+        mesh = self._mesh
+        for realm in range(REALMS):
+            mesh.install_core(realm, Node(_CONFIG, random.Random(realm)))
+            mesh.start_core(realm)
+        mesh.run_step()
+        self._narrator.blocks({realm: sorted(node.own_blocks(mesh.now)) for realm, node in enumerate(mesh.nodes)})
 
-    def _first_lease(self) -> Client:
+    def _first_lease(self) -> None:
         self._heading("A client in realm 0.")
-        (client,) = self._runner.join(0)
-        self._runner.run(_STEP_S)
-        if not client.holds_address:
+        client = self._mesh.client
+        client.start(self._mesh.now)
+        self._mesh.run_step()
+        if not client.address:
             raise DemoFailed("the client got no lease")
-        self._narrator.note(f"{client.chaddr[:6].hex(':')} has [bold cyan]{as_text(client.address)}[/].")
-        return client
+        self._narrator.note(f"{client.mac.hex(':')} has [bold cyan]{dotted(client.address)}[/].")
 
-    def _move(self, client: Client, realm: int, headline: str) -> None:
+    def _kill(self, realm: int) -> None:
+        self._mesh.stopped.add(realm)
+
+    def _move(self, realm: int, headline: str) -> None:
         self._heading(headline)
+        client = self._mesh.client
         address = client.address
-        former_end = client.lease_ends_at
-        self._runner.move(client, realm)
-        self._runner.run(_STEP_S)
-        is_renewed = client.address == address and client.lease_ends_at > former_end
-        if not is_renewed or self._world.naks:
-            raise DemoFailed(f"node {realm} did not renew {as_text(address)}")
-        self._narrator.note(f"Node {realm} renewed the lease: the client still has [bold cyan]{as_text(address)}[/].")
+        client.changes.clear()
+        self._mesh.realm = realm
+        client.renew(self._mesh.now)
+        self._mesh.run_step()
+        if [(change.reason, change.address) for change in client.changes] != [("RENEW", address)]:
+            raise DemoFailed(f"node {realm} did not renew {dotted(address)}")
+        self._narrator.note(f"Node {realm} renewed the lease: the client still has [bold cyan]{dotted(address)}[/].")

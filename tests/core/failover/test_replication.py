@@ -351,7 +351,8 @@ def test_a_paused_replica_that_was_declared_down_catches_up_without_a_client() -
     swarm.stopped.remove(paused)
     swarm.run_for(2)
     disk = swarm.disks[paused]
-    assert disk.has_lease(added, chaddr(2)) or address not in disk.leases, "it is up to date or has left the set"
+    is_stored = added in disk.leases and disk.leases[added].chaddr == chaddr(2)
+    assert is_stored or address not in disk.leases, "it is up to date or has left the set"
 
 
 def test_an_owner_serves_after_a_clock_step_although_a_peer_is_dead() -> None:

@@ -287,7 +287,7 @@ def _peers(
 
 
 def _outdated(heard: list[PeerView]) -> Iterable[Finding]:
-    names = [peer.name or address_text(peer.address) for peer in heard if peer.software.startswith(_OUTDATED)]
+    names = [peer.name or peer.node_id.hex() for peer in heard if peer.software.startswith(_OUTDATED)]
     if names:
         yield finding(
             "outdated-server",

@@ -11,7 +11,7 @@ from ...core import effects as f
 from ...core import events as e
 from ...core.membership.failure_detection import BEACON
 from ...primitives.identifiers import Address
-from ...sim.disk import Disk
+from .disk import VirtualDisk
 
 LINK_DELAY_S = 0.001
 
@@ -39,7 +39,7 @@ class Swarm:
         self._sequence = 0
         self.addresses: list[bytes] = []
         self.nodes: list[Node] = []
-        self.disks: list[Disk] = []
+        self.disks: list[VirtualDisk] = []
 
     def client_link(self, number: int) -> e.ClientLink:
         """Return a node's client link; in a mesh all have the same address."""
@@ -52,7 +52,7 @@ class Swarm:
     def add(self, node: Node) -> None:
         """Connect another node, with an empty disk, without starting it."""
         self.nodes.append(node)
-        self.disks.append(Disk())
+        self.disks.append(VirtualDisk())
         self.addresses.append(b"\xfe\x80" + bytes(13) + bytes((len(self.nodes),)))
 
     def install_core(self, number: int, node: Node) -> None:

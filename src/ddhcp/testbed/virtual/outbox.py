@@ -3,15 +3,15 @@
 A node returns effects: packets to send, rows to store, log events. The ``Outbox`` delays those packets that depend on
 rows until the rows are committed. The subclass here passes the effects that are due to the simulated host.
 
-This module is always compiled with the core, because an interpreted class cannot derive from a compiled one.
+An interpreted class cannot derive from a compiled one, so this module is compiled and packaged with the core.
 """
 
 from __future__ import annotations
 
 from typing import Protocol
 
-from ..core import effects as f
-from ..core.outbox import Outbox
+from ...core import effects as f
+from ...core.outbox import Outbox
 
 
 class EffectTarget(Protocol):
