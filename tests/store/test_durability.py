@@ -17,13 +17,12 @@ from ddhcp.core.effects import SaveLease, SaveNode
 from ddhcp.core.records import StoredLease, StoredNode
 from ddhcp.ctl.join_token import dashboard_token
 from ddhcp.ctl.main import main as ddhcpctl
-from ddhcp.daemon.alerts import known_devices, saved_state
-from ddhcp.daemon.history import registered_addresses
+from ddhcp.daemon.alerts import saved_state
 from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.ddns.records import Registration
 from ddhcp.daemon.process.former_key import FormerKey
 from ddhcp.daemon.process.privileges import Identity, create_directories
-from ddhcp.daemon.runtime.files import append_text
+from ddhcp.daemon.runtime.append_log import AppendLog
 from ddhcp.daemon.shared_config.records import EMPTY, Record, RecordMap
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import parse
@@ -208,7 +207,7 @@ def test_no_write_follows_a_link(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="symbolic link"):
         file.save(second)
     with pytest.raises(OSError, match="symbolic link"):
-        append_text(path, "line", 0o600)
+        AppendLog().append(path, 1, lambda: "line")()
 
 
 def test_the_files_beside_the_store_are_private(tmp_path: Path) -> None:
@@ -218,8 +217,7 @@ def test_the_files_beside_the_store_are_private(tmp_path: Path) -> None:
     ConfigFile(state / "store").save(EMPTY)
     Journal(state / "journal").load()
     saved_state.save(state / "alerts", {})
-    known_devices.save(state / "devices", {}, [])
-    registered_addresses._rewrite(state / "registered", [], 0.0)
+    AppendLog().rewrite(state / "log", 0, str)()
     assert mode(state) == 0o700
     assert [path.name for path in state.iterdir() if mode(path) != 0o600] == []
 

@@ -9,7 +9,7 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.daemon.alerts import new_devices, service
 from ddhcp.daemon.alerts.episodes import NEW_DEVICE, Alert
-from ddhcp.daemon.alerts.known_devices import FEW_KNOWN, KNOWN_FOR_S, KnownDevices, Sighting, load, save
+from ddhcp.daemon.alerts.known_devices import FEW_KNOWN, KNOWN_FOR_S, KnownDevices, Sighting, load
 from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_DEVICES, Outbox
 from ddhcp.dhcp import constants as c
@@ -187,7 +187,7 @@ def test_a_replacement_still_knows_its_partners_devices_when_that_has_died(site,
     monkeypatch.setattr(new_devices, "DEVICES_PER_PAGE", 10)
     ages_s = {newcomer(1): KNOWN_FOR_S - 3600, newcomer(2): KNOWN_FOR_S - 10}
     sightings = {each.mac.hex(":").upper(): Sighting(0, int(site.time() - age_s)) for each, age_s in ages_s.items()}
-    save(site.directory / "devices0", sightings, [])
+    KnownDevices(sightings).next_write(site.directory / "devices0", [])()
     site.restart(0, 1)
     assert site.wait() == []
     site.lan.stopped.add(0)
@@ -200,7 +200,8 @@ def test_a_replacement_still_knows_its_partners_devices_when_that_has_died(site,
 @pytest.mark.slow
 def test_devices_are_copied_over_a_slow_link_and_written_once(site):
     macs = [random.Random(number).randbytes(6).hex(":").upper() for number in range(600)]
-    save(site.directory / "devices0", {mac: Sighting(0, int(site.time()) - 997 * n) for n, mac in enumerate(macs)}, [])
+    sightings = {mac: Sighting(0, int(site.time()) - 997 * n) for n, mac in enumerate(macs)}
+    KnownDevices(sightings).next_write(site.directory / "devices0", [])()
     slow_down(site.lan)
     site.restart(0, 1)
     copy = site.directory / "devices1"

@@ -4,7 +4,6 @@ import shutil
 
 import pytest
 
-from ddhcp.daemon.history import registered_addresses as module
 from ddhcp.daemon.history.registered_addresses import RETRY_AFTER_S, SAVE_AFTER_S, RegisteredAddresses
 from ddhcp.daemon.runtime.deferred import Deferred, settled
 from support import releases
@@ -54,7 +53,7 @@ def test_each_change_appends_one_line_also_to_the_file_of_version_0_5(tmp_path):
 
 
 def test_outdated_lines_do_not_pile_up(tmp_path, monkeypatch):
-    monkeypatch.setattr(module, "SPARE_LINES", 4)
+    monkeypatch.setattr("ddhcp.daemon.runtime.append_log.SPARE_LINES", 4)
     server = Server(tmp_path)
     for address in (A, *[B] * 20):
         server.register(address)

@@ -8,8 +8,9 @@ import pytest
 from ddhcp.daemon.host_names import HostNames
 from ddhcp.daemon.names import collector
 from ddhcp.daemon.names.exchange import NameExchange
-from ddhcp.daemon.names.first_use import KEEP_ABSENT_S, KEPT_ABSENT, SPARE_LINES, FirstUseTimes
+from ddhcp.daemon.names.first_use import KEEP_ABSENT_S, KEPT_ABSENT, FirstUseTimes
 from ddhcp.daemon.names.leases import LocalLeases
+from ddhcp.daemon.runtime.append_log import SPARE_LINES
 from ddhcp.dhcp6 import constants as c
 from support.dhcp6 import Lan6
 

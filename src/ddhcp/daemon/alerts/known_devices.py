@@ -7,16 +7,14 @@ announced. ``new_devices.py`` decides what is announced.
 from __future__ import annotations
 
 import json
-import os
 from collections import OrderedDict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from ...core.state.limits import remember
-from ...store import stored_files
-from ...system.durable_files import replacing
+from ..runtime.append_log import AppendLog, Write
 from ..runtime.files import read_text
 
 MAX_KNOWN: Final = 100_000  # the device that was seen longest ago is evicted
@@ -56,27 +54,21 @@ class KnownDevices:
         self.sightings = OrderedDict(sightings)
         self.must_rewrite = False
         self._changed: OrderedDict[str, Sighting] = OrderedDict()  # since the last write
-        # The lines that this process has written. It is 0 at first, so the first write replaces the file, which a crash
-        # may have left with half a line.
-        self._rows = 0
+        self._log = AppendLog()  # whose first write replaces the file
 
     @property
     def is_unsaved(self) -> bool:
         """Whether the sightings differ from the file."""
         return self.must_rewrite or bool(self._changed)
 
-    def next_write(self, path: Path, waiting: Sequence[NewDevice]) -> Callable[[], None]:
-        """Return the work that updates the file. Any thread may run it, and it raises OSError."""
+    def next_write(self, path: Path, waiting: Sequence[NewDevice]) -> Write:
+        """Return the work that updates the file, which has one JSON array per line."""
         changed = self._changed
         self._changed = OrderedDict()
-        is_mostly_outdated = self._rows + len(changed) > 2 * len(self.sightings)
-        may_append = self._rows > 0 and not self.must_rewrite and not is_mostly_outdated
-        if may_append:
-            self._rows += len(changed)
-            return partial(_append, path, changed)
+        if not self.must_rewrite and self._log.may_append(len(changed), len(self.sightings)):
+            return self._log.append(path, len(changed), partial(_encode, changed, ()))
         self.must_rewrite = False
-        self._rows = len(self.sightings)
-        return partial(save, path, dict(self.sightings), waiting)
+        return self._log.rewrite(path, len(self.sightings), partial(_encode, dict(self.sightings), waiting))
 
     def note(self, device: str, at: float) -> bool:
         """Remember that a device had a lease at a time. Returns whether it was unknown."""
@@ -89,7 +81,7 @@ class KnownDevices:
         return before is None
 
     def _displace_departed(self, at: float) -> None:
-        """Forget the devices that were seen longest ago. The file keeps their rows until it is mostly outdated."""
+        """Forget the devices that were seen longest ago. The file keeps their rows until it is rewritten."""
         for _ in range(min(DISPLACED, len(self.sightings) - FEW_KNOWN)):
             if at > next(iter(self.sightings.values())).last_at + DEPARTED_S:
                 self.sightings.popitem(last=False)
@@ -113,22 +105,10 @@ class KnownDevices:
             self.must_rewrite = True
 
 
-def save(path: Path, sightings: Mapping[str, Sighting], waiting: Sequence[NewDevice]) -> None:
-    """Replace the file, which has one JSON array per line. Raises OSError."""
-    with replacing(path, is_durable=stored_files.DEVICES.is_durable) as file:
-        file.write(_encode(sightings, waiting))
-
-
-def _append(path: Path, sightings: Mapping[str, Sighting]) -> None:
-    with path.open("r+b") as file:  # fails if the file is gone
-        file.seek(0, os.SEEK_END)
-        file.write(_encode(sightings, ()))
-
-
-def _encode(sightings: Mapping[str, Sighting], waiting: Sequence[NewDevice]) -> bytes:
+def _encode(sightings: Mapping[str, Sighting], waiting: Sequence[NewDevice]) -> str:
     # Encode row by row. One long call of the encoder would keep the GIL, and so stall the event loop's thread.
     lines = [json.dumps([device, *each]) for device, each in sightings.items()]
-    return "\n".join([*map(json.dumps, waiting), *lines, ""]).encode()
+    return "\n".join([*map(json.dumps, waiting), *lines, ""])
 
 
 def load(path: Path) -> tuple[dict[str, Sighting], list[NewDevice]]:

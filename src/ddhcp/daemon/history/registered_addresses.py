@@ -11,7 +11,6 @@ from __future__ import annotations
 import contextlib
 import json
 import math
-import os
 import threading
 import time
 from collections import deque
@@ -28,13 +27,12 @@ from ...core.records import StoredLease
 from ...dhcp.keys import ia_chaddr
 from ...primitives.identifiers import Address
 from ...store import stored_files
-from ...system.durable_files import replacing
+from ..runtime.append_log import AppendLog, Write
 from ..runtime.deferred import Deferred
 from ..runtime.files import read_text
 
 SAVE_AFTER_S: Final = 2.0  # changes within this time share one write
 RETRY_AFTER_S: Final = 60.0
-SPARE_LINES: Final = 1024  # the file is rewritten once it exceeds two lines per registration by this many
 
 
 class RegisteredAddresses:
@@ -54,21 +52,18 @@ class RegisteredAddresses:
         self._background = background
         self._save_at = math.inf  # infinity while nothing needs saving
         self._is_saving = False
-        self._lines = 0  # in the file, once all is saved
-        self._needs_rewrite = True  # the file is missing, damaged or mostly outdated
+        self._log = AppendLog()
         self._unsaved: list[StoredLease] = []
-        self._writes: deque[Callable[[], None]] = deque()  # prepared on the event loop, and run in order by ``_write``
+        self._writes: deque[Write] = deque()  # prepared on the event loop, and run in order by ``_write``
         self._writing = threading.Lock()  # at a stop, ``close`` must wait for a write that the thread has begun
 
     def load(self, now: float) -> RestoreRegistrations:
         """Return the event that gives a new core the saved registrations. A damaged line is left out."""
         text = read_text(self._path) if self._path is not None else ""
-        lines = text.splitlines()
         offset_s = now - time.time()
-        self._lines = len(lines)
-        self._needs_rewrite = not text.endswith("\n")  # it is missing, or a crash has left half a line
+        self._log = AppendLog(text)
         rows: dict[Address, StoredLease] = {}
-        for line in lines:
+        for line in text.splitlines():
             with contextlib.suppress(ValueError, TypeError, OverflowError):
                 row = _decode(line, offset_s)
                 rows.pop(row.address, None)
@@ -98,16 +93,14 @@ class RegisteredAddresses:
         for row in registrations.take_changes():
             self._record(row)
             self._unsaved.append(row)
-            self._lines += 1
         self._save_at = min(self._save_at, now + SAVE_AFTER_S)
-        if self._lines > 2 * len(registrations.by_slot) + SPARE_LINES:
-            self._needs_rewrite = True
+        if not self._log.may_append(len(self._unsaved), len(registrations.by_slot)):
+            self._log.needs_rewrite = True
             self._unsaved = []
 
     def _on_saved(self, began_at: float, outcome: object) -> None:
         self._is_saving = False
         if isinstance(outcome, Exception):  # not reported here: the lease store on the same disk reports the fault
-            self._needs_rewrite = True
             self._save_at = began_at + RETRY_AFTER_S
 
     def close(self, now: float) -> None:
@@ -119,18 +112,18 @@ class RegisteredAddresses:
 
     def _queue_write(self, now: float) -> None:
         """Prepare the write that brings the file up to date: append the changes, or write all registrations."""
-        save = _append
-        rows = self._unsaved
-        if self._needs_rewrite:
-            registrations = self._node.registrations
-            save = _rewrite
-            rows = [] if registrations is None else list(registrations.by_slot.values())
-            self._lines = len(rows)
-        self._needs_rewrite = False
+        changes = self._unsaved
         self._unsaved = []
         self._save_at = math.inf
-        if self._path is not None:
-            self._writes.append(partial(save, self._path, rows, time.time() - now))
+        if self._path is None:
+            return
+        offset_s = time.time() - now
+        if self._log.needs_rewrite:
+            registrations = self._node.registrations
+            rows = [] if registrations is None else list(registrations.by_slot.values())
+            self._writes.append(self._log.rewrite(self._path, len(rows), partial(_lines, rows, offset_s)))
+        else:
+            self._writes.append(self._log.append(self._path, len(changes), partial(_lines, changes, offset_s)))
 
     def _write(self) -> None:
         with self._writing:
@@ -138,15 +131,8 @@ class RegisteredAddresses:
                 self._writes.popleft()()
 
 
-def _rewrite(path: Path, rows: list[StoredLease], offset_s: float) -> None:
-    with replacing(path, is_durable=stored_files.REGISTERED.is_durable) as file:
-        file.write("".join(_encode(row, offset_s) for row in rows).encode())
-
-
-def _append(path: Path, rows: list[StoredLease], offset_s: float) -> None:
-    # A file that has vanished is an error, after which the whole file is written.
-    with open(os.open(path, os.O_WRONLY | os.O_APPEND), "w", encoding="ascii") as file:
-        file.writelines(_encode(row, offset_s) for row in rows)
+def _lines(rows: list[StoredLease], offset_s: float) -> str:
+    return "".join(_encode(row, offset_s) for row in rows)
 
 
 def _encode(row: StoredLease, offset_s: float) -> str:

@@ -2,7 +2,7 @@
 
 The times are kept in a file, so that the same client wins after a restart. Each line is ``NAME MAC CLIENT-ID TIME``,
 with the Unix time in milliseconds, and new lines are appended. The lines between ``# absent since TIME`` and
-``# present`` are of clients that no longer have the name. Versions before 0.7 skip these headings.
+``# present`` are of clients that no longer have the name.
 """
 
 from __future__ import annotations
@@ -10,18 +10,15 @@ from __future__ import annotations
 import re
 from collections import OrderedDict
 from collections.abc import Collection, Iterable
+from functools import partial
 from pathlib import Path
 
-from ...store import stored_files
-from ...system.durable_files import replacing
-from ..runtime.files import append_text
+from ..runtime.append_log import AppendLog
 
 MAX_HOLDERS = 200_000  # entries; the least recently seen is evicted first
 MAX_PER_MAC = 8  # a client that keeps changing its name evicts only its own entries
 KEEP_ABSENT_S = 30 * 86400  # a device gets its name back after a holiday
 KEPT_ABSENT = 1000  # entries, or as many as are present; each takes about 1 kB
-SPARE_LINES = 1000  # obsolete lines that the file may have, besides one for every two entries
-_MODE = 0o600
 _HEADING = re.compile(r"# (?:absent since ([0-9]{1,19})|present)")
 # Version 0.2 stored only the first holder of each name, without a time.
 _LINE = re.compile(r"(\S+) ([0-9a-f]+)(?: ([0-9a-f]*)(?: ([0-9]{1,19}))?)?")
@@ -42,10 +39,9 @@ class FirstUseTimes:
         self._labels_of: dict[str, dict[str, None]] = {}  # by MAC address; the least recently used label first
         self._absent_since_s: dict[_Key, int] = {}  # Unix time
         self._unsaved: dict[_Key, None] = {}  # an ordered set
-        *lines, unfinished = text.split("\n")  # a line that a power cut has shortened would have too early a time
-        self._load(lines)
-        self._lines_in_file = len(lines)
-        self._needs_rewrite = bool(unfinished)
+        self._load(text.split("\n")[:-1])  # a line that a power cut has shortened would have too early a time
+        self._log = AppendLog(text)
+        self._has_departures = False  # since the last write; only a rewrite saves them
 
     def _load(self, lines: list[str]) -> None:
         absent_since = None
@@ -106,13 +102,13 @@ class FirstUseTimes:
         for key in [each for each in self._entries if each not in present]:
             if key not in self._absent_since_s:
                 self._absent_since_s[key] = now_s
-                self._needs_rewrite = True
+                self._has_departures = True
             elif now_s - self._absent_since_s[key] >= KEEP_ABSENT_S:
                 self._forget(*key)
-                self._needs_rewrite = True
+                self._has_departures = True
         for key in sorted(self._absent_since_s, key=self._used_s)[: -max(KEPT_ABSENT, len(present))]:
             self._forget(*key)
-            self._needs_rewrite = True
+            self._has_departures = True
         # A forgotten entry may have shared its identifier with another interface of the same machine.
         for (label, _), (client, first_ms) in self._entries.items():
             if client:
@@ -125,17 +121,14 @@ class FirstUseTimes:
 
     def save(self, path: Path) -> None:
         """Bring the file up to date, by appending if possible. Raises OSError."""
-        lines = self._lines_in_file + len(self._unsaved)
-        has_too_many_obsolete = lines - len(self) > len(self) // 2 + SPARE_LINES
-        if self._needs_rewrite or has_too_many_obsolete:
-            with replacing(path, is_durable=stored_files.NAMES.is_durable) as file:
-                file.write(self.dump().encode())
-            lines = len(self)
-        elif self._unsaved:
-            self._needs_rewrite = True  # stays set if the append fails halfway
-            append_text(path, self._lines(self._unsaved), _MODE)
-        self._lines_in_file = lines
-        self._needs_rewrite = False
+        if not self._unsaved and not self._has_departures:
+            return
+        if not self._has_departures and self._log.may_append(len(self._unsaved), len(self)):
+            write = self._log.append(path, len(self._unsaved), partial(self._lines, self._unsaved))
+        else:
+            write = self._log.rewrite(path, len(self), self.dump)
+        write()
+        self._has_departures = False
         self._unsaved.clear()
 
     def dump(self) -> str:

@@ -1,8 +1,7 @@
-"""Read a text file that may be missing, and append to one without following a symbolic link."""
+"""Read a text file that may be missing."""
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 MAX_FILE_SIZE = 32 << 20  # characters; enough for a full record of which client owns which host name
@@ -15,10 +14,3 @@ def read_text(path: Path) -> str:
             return file.read(MAX_FILE_SIZE)
     except OSError:
         return ""
-
-
-def append_text(path: Path, text: str, mode: int) -> None:
-    """Append to a file, which gets ``mode`` if it is new. Raises OSError."""
-    handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, mode)
-    with os.fdopen(handle, "w", encoding="utf-8") as file:
-        file.write(text)
