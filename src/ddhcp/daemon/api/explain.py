@@ -116,7 +116,7 @@ _LENGTH_REASONS = {
     lease_time.PARTNER_LEASE_TIME: "since a server that takes over would not wait for the longer lease time",
     lease_time.PREFIX_LIFETIME: "the remaining lifetime of the IPv6 prefix",
     lease_time.FEW_ADDRESSES: "since a first lease is short while few addresses are free",
-    lease_time.OLDER_NODES: "the most that is safe beside ddhcpd or a ddhcp before version 0.3",
+    lease_time.OLDER_NODES: "the most that is safe beside ddhcpd or a server without the key",
     lease_time.CLAIM_ENDS: "until the claim on the address's block ends",
     lease_time.LEAD_TIME: "the lead time (failover.lead-time), since no partner has stored the lease",
     lease_time.OTHER_SERVER: "as another server has decided",

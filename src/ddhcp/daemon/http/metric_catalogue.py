@@ -106,7 +106,7 @@ FAILOVER: Final = (
     MetricType(
         "ddhcp_lease_cap_seconds",
         (),
-        "longest lease in the prefix shared with classic or older servers; 0 without them",
+        "longest lease in the prefix shared with classic or keyless servers; 0 without them",
     ),
 )
 

@@ -178,7 +178,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "lease-time-limited", _W,
-        "Leases are shorter than configured, because classic or older nodes share the pool.",
+        "Leases are shorter than configured, because classic or keyless nodes share the pool.",
         configured="lease time", seconds="the limit",
     ),
     _event(
@@ -194,7 +194,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "other-swarm", _W, "Nodes with an incompatible block size or prefix are ignored.",
-        "To join them, use the same `-b`, and beside classic or older nodes the same `-N`.",
+        "To join them, use the same `-b`, and beside classic nodes the same `-N`.",
         theirs="their pool and block size", ours="this node's pool and block size",
     ),
     # --- blocks
