@@ -258,7 +258,7 @@ def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
     def answer(request: Request) -> bytes:
         asked = request.arguments
         if asked["command"] == "leases":
-            return json.dumps({"leases": rows, "next": None}).encode()
+            return json.dumps({"leases": [] if asked.get("family") == 6 else rows, "next": None}).encode()
         if asked["subject"] == "10.0.0.1":
             return json.dumps({"address": "10.0.0.1", "because": ["It is the printer's."], "decisions": []}).encode()
         return ERROR_PREFIX + b"this is neither an IPv4 address nor a hardware address\n"

@@ -16,7 +16,7 @@ PREFIX: Final = "id:"
 _TEXT: Final = "text:"
 _MAC_SIZE: Final = 6
 
-Row = Mapping[str, Any]  # an IPv4 lease, also from an older daemon
+Row = Mapping[str, Any]  # an IPv4 lease
 
 
 def read_client_id(subject: str) -> bytes | None:

@@ -69,7 +69,7 @@ def is_in_order(column: str, *, is_descending: bool) -> bool:
 
 
 def with_vendor(row: Mapping[str, Any]) -> Row:
-    """Add the MAC vendor to a client's lease record, and default the fields that older daemons omit."""
+    """Add the MAC vendor to a client's lease record, and default the fields that only the leases of all nodes have."""
     mac = mac_within(bytes.fromhex(row.get("client_id") or "")).hex(":") or row["mac"]
     return {"node": None, "there_s": None, "heard_ago_s": None, **row, "maker": mac and vendor_of(mac)}
 

@@ -22,7 +22,7 @@ _KEPT = "over, and the address is kept for that device"
 
 
 class Source(Protocol):
-    """A way to the daemon. Leases are those of all nodes, with their vendors; an older daemon may return more."""
+    """A way to the daemon. Leases are those of all nodes, with their vendors."""
 
     async def local_explanation(self, subject: str) -> replies.LocalExplanation | Exception:
         """Return the daemon's own explanation, or the error with which it has rejected the subject."""

@@ -43,7 +43,7 @@ DEFAULT_MIN_LEASE_S = 60  # some clients reject shorter leases
 DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool
 DEFAULT_PROBE_TIMEOUT_S = 0.2
 MAX_PROBE_TIMEOUT_S = 1.0  # clients retransmit or give up after this
-# The longest lease beside ddhcpd or ddhcp 0.1 and 0.2: a claim lasts 65535 s at most, of which 5 s are margin.
+# The longest lease beside ddhcpd or a keyless node: a claim lasts 65535 s at most, of which 5 s are margin.
 LONGEST_GRANT_S: Final = 65530
 # All unicast addresses.
 _HOST_ADDRESSES = AddressSet([(x << 24, x << 24 | 0xFFFFFF) for x in range(256) if is_host_address(x << 24)])

@@ -169,7 +169,7 @@ class RedundancyView:
     ``unreplicated``: how many of the ``leases`` are on fewer reachable nodes than intended.
     ``leases6``, ``unreplicated6``: the IPv6 part of those two counts.
     ``recovering_s``: for how much longer the node does not allocate because it lost data or was declared down.
-    ``lease_cap_s``: the longest lease in the prefix that ddhcpd or older nodes share; None without such nodes.
+    ``lease_cap_s``: the longest lease in the prefix that ddhcpd or keyless nodes share; None without such nodes.
     ``takeover_s``: seconds until the free addresses of peers that are down can be used.
     ``is_strict``: only the operator declares a peer down.
     ``has_resigned``: this node has not synchronised since it handed over to its partners at a clean stop.

@@ -146,7 +146,7 @@ def _table_fields(inline_table: str | None) -> Object:
 
 
 def confirmations(reply: replies.Change) -> Iterator[str]:
-    """Format which nodes have the configuration change. Daemons before version 0.3 do not report this."""
+    """Format which nodes have the configuration change."""
     if "nodes" in reply:
         yield from confirming_nodes(reply["nodes"])
     for key in reply.get("superseded", ())[:MAX_CHANGES]:

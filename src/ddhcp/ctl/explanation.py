@@ -42,10 +42,8 @@ class _Source:
         return list(map(with_vendor, answer["leases"]))
 
     async def leases_about(self, subject: str, family: int) -> list[Object]:
-        family_argument = None if family == 4 else family  # older daemons know no family
+        family_argument = None if family == 4 else family
         nodes = query_all_nodes(self._daemon, family_argument)
-        if family_argument and not nodes:  # the daemon is too old for DHCPv6
-            return []
         self.nodes = less_complete(self.nodes, nodes)
         return list(map(with_vendor, self._daemon.clients_about(subject, family_argument)))
 

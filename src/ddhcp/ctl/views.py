@@ -194,7 +194,7 @@ def refusals(rows: Sequence[replies.Refusal]) -> RenderableType:
 
 _WHY_MISSING = {
     "silent": "does not answer", "private": "does not share its leases", "classic": "runs the classic daemon",
-    "older": "runs an older version", "endless": "sent too many pages",
+    "older": "has not said which program it runs", "endless": "sent too many pages",
 }  # fmt: skip
 
 
@@ -238,7 +238,7 @@ def subnets(rows: Sequence[replies.Subnet], rows6: Sequence[replies.Subnet6] = (
 def _servers(row: replies.SubnetFields) -> str | None:
     """List the servers that a subnet's clients are known to reach ("proven") or may reach ("unproven")."""
     assessed = row.get("redundancy", {}).get("servers")
-    if not assessed:  # older daemons only list the servers
+    if not assessed:
         return _abbreviate(row["servers"]) or None
     names = [server["name"] for server in assessed if server["state"] in ("proven", "unproven")]
     if not names:  # an "unready" server could not serve the subnet alone, but still renews leases

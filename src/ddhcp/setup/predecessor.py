@@ -7,7 +7,6 @@ share, such as ranges and options.
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
@@ -131,10 +130,8 @@ def _read_daemon(daemon: Daemon, earlier: Predecessor) -> None:
     earlier.store = store_of(earlier.pid)
     peers = daemon.ask(commands.PEERS)["peers"]
     earlier.peers = [peer.get("name") or str(peer["address"]) for peer in peers if peer.get("state", "up") == "up"]
-    with contextlib.suppress(CtlError):  # releases before 0.3 cannot show their policy
-        earlier.policy |= document.read(
-            daemon.ask(commands.CONFIG_SHOW, effective=True)["toml"], "the running ddhcp"
-        ).values
+    policy = daemon.ask(commands.CONFIG_SHOW, effective=True)["toml"]
+    earlier.policy |= document.read(policy, "the running ddhcp").values
 
 
 def _stopped_store(instance: Instance, link: Link, configured: object) -> Path | None:

@@ -121,7 +121,7 @@ def _subnet_of(link: Link, subnets: Sequence[replies.Subnet]) -> replies.Subnet 
 
 
 def verdict(status: replies.Status) -> Object:
-    """Return the part of the result that repeats the status. A daemon before version 0.8 lacks these fields."""
+    """Return the part of the result that repeats the status."""
     return {"devices": status.get("devices"), "attention": status.get("attention", [])}
 
 

@@ -12,8 +12,7 @@ from typing import Final
 
 from ..primitives.identifiers import Address, NodeIdentity
 
-# A notice begins like a beacon, the sign of life that partners exchange on the same port. Earlier releases silently
-# drop a beacon from an unknown sender, and so ignore notices too.
+# A notice begins like a beacon, the sign of life that partners exchange on the same port.
 NOTICE: Final = b"ddhcp-alive:notice:"
 KEY_HINT_SIZE: Final = 2  # enough to tell two keys apart, too little to verify a guess
 _BODY: Final = struct.Struct(f"!BI{KEY_HINT_SIZE}sI16s")  # flags, block size, key hint, leased address, sender

@@ -21,7 +21,7 @@ MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit
 NOT_LOST: Final = 0xFFFFFFFF  # in place of the seconds since a data loss, for a member that had none
 MAX_IDENTITY: Final = 256
 LEDGER_PAGE_SIZE: Final = 1000  # bytes of the ledger in one segment
-NO_STAMP: Final = -1  # in the records of versions before 0.6
+NO_STAMP: Final = -1  # of a lease from before store format 10
 
 # States of a record.
 RECORD_FREE: Final = 0
@@ -236,7 +236,7 @@ def write_block_section(section: BlockSection) -> bytes:
             len(record.identity), len(record.hostname), len(record.relay_info),
         )  # fmt: skip
         parts += (head, record.identity, record.hostname, record.relay_info)
-    for record in section.records:  # after all records, where older versions do not look
+    for record in section.records:  # after all records
         if record.stamp != NO_STAMP:
             parts.append(record.stamp.to_bytes(_STAMP_SIZE, "big"))
     for suspect in section.suspects:

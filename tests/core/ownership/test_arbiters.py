@@ -262,9 +262,6 @@ def test_stored_consent_is_deleted_only_when_the_grantee_releases_the_block(numb
     assert forgotten == [arbiter.index] * (number == 1)
 
 
-# -- older versions ------------------------------------------------------------------------------
-
-
 # -- arbiters disabled ---------------------------------------------------------------------------
 
 

@@ -186,7 +186,7 @@ def test_offers_do_not_wait_for_a_long_silent_registrar():
             assert offer.message_type == c.OFFER
 
 
-# -- older versions ------------------------------------------------------------------------------
+# -- keyless nodes -------------------------------------------------------------------------------
 
 
 def test_beside_a_node_that_replicates_nothing_lookups_are_multicast_and_rate_limited():

@@ -291,7 +291,7 @@ def test_only_a_running_shortened_lease_costs_traffic():
 @pytest.mark.interpreted
 @either_granter
 def test_a_peer_lists_the_end_if_only_the_granter_knows_it(lan, granter, monkeypatch):
-    """The owner may run an older version, and a mesh node has no copy of most leases."""
+    """A mesh node has no copy of most leases."""
     unaware = lan.servers[1 - granter]
     monkeypatch.setattr(unaware.node.inspect, "client_end", lambda lease, now: None)
     ends_at = shorten(lan, granter)

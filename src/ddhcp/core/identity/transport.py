@@ -1,7 +1,7 @@
 """Track the address at which each peer is reached (its *locator*), which may differ from the peer's identity.
 
 A node's *identity* is the first server link address that it had. While the node still has that address, its datagrams
-on the link look as they do in older versions. After its address has changed, and on routed paths, each datagram is
+on the link are sent as they are. After its address has changed, and on routed paths, each datagram is
 wrapped in an *envelope* that names the identity.
 """
 

@@ -26,7 +26,7 @@ PAGE_SIZE: Final = 1 << PAGE_BITS  # the addresses or prefixes of one page have 
 SCATTERED: Final = 1 << 18  # addresses of a /64 that serve as its dynamic ones if it has no ranges
 MAX_RANGE: Final = SCATTERED  # a larger range uses only this many addresses, from its start
 MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
-# A slot has a high half, which takes _HIGH_BITS of the page's hash, and a low half of 32 bits. Version 0.4 knows only
+# A slot has a high half, which takes _HIGH_BITS of the page's hash, and a low half of 32 bits. Digests cover only
 # the low half, so that half by itself must lie above all IPv4 host addresses (from FIRST_SLOT on) for the whole page.
 # _PLACES is the number of values that this leaves for the low half of a page's first slot.
 _PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE
@@ -52,7 +52,7 @@ def _hash(kind: int, number: int) -> int:
 def page_slot(length: int, page: int) -> int:
     """Return the first slot of a page of the prefixes of one length."""
     value = _hash(length, page)
-    high_half = (value >> (64 - _HIGH_BITS)) + 1  # never 0, which would be a slot of version 0.4
+    high_half = (value >> (64 - _HIGH_BITS)) + 1  # never 0, which marks an IPv4 address
     low_half = FIRST_SLOT + value % _PLACES
     return high_half << 32 | low_half
 

@@ -5,7 +5,7 @@ A stored row has *slack*: it expires later than its claim, so most refreshes nee
 up half of its slack is written with the next batch, which makes the commit rate independent of the number of nodes.
 
 If no peer claims a block, its row names the block's earliest *suspect* (``state/silences.py``), if any. Such a row has
-expired, and so closes nothing. Releases before 0.13 delete it at their start.
+expired, and so closes nothing.
 """
 
 from __future__ import annotations

@@ -30,10 +30,7 @@ _PAGE_HEAD: Final = struct.Struct("!II")  # the page's offset, and the size of t
 
 
 class LedgerExchange(Component):
-    """Sends this node's ledger in pages, and merges the ledgers of peers.
-
-    Versions before 0.7 acknowledge the pages without reading them.
-    """
+    """Sends this node's ledger in pages, and merges the ledgers of peers."""
 
     def __init__(self, state: State, losses: Losses, partners: Partners, data_loss: DataLoss) -> None:
         super().__init__(state)

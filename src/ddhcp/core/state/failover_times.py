@@ -109,8 +109,7 @@ class FailoverTimes:
     def _renewal_ends_at(self, row: Row | None, index: BlockIndex | None, lease: Lease, lost_at: float) -> float:
         """Return when a binding ends if a lost server renewed it at the last moment.
 
-        The binding's term may predate lower terms of that server, which then limit the renewal. Version 0.7 does not
-        send the term that is needed for this limit.
+        The binding's term may predate lower terms of that server, which then limit the renewal.
         """
         ends_at = lost_at + with_margin_s(lease.term_s)
         if row is None or STORED not in row.terms.seconds:

@@ -31,7 +31,7 @@ OVERRULED: Final = 3  # by the operator, or after a handover: no lease is missin
 
 
 def row_id(seed: bytes) -> bytes:
-    """Derive the ID of a row. For a store from before version 0.7, the seed is its server's identity."""
+    """Derive the ID of a row. For a stand-in, and a store without a ledger, the seed is its server's identity."""
     return blake2b(seed, digest_size=ID_SIZE).digest()
 
 

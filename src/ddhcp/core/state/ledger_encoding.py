@@ -9,7 +9,7 @@ The format, compressed with zlib, is four lists, each after a 32-bit count:
   met (*witnesses*), its terms, and its former terms.
 * the holder's terms as all partners have stored them; empty in a message.
 * the addresses that were reserved too recently for all partners to know, with the time; empty in a message.
-* the revision of each row's terms. Version 0.7 neither writes nor reads this list.
+* the revision of each row's terms. A stored ledger may end before this list.
 """
 
 from __future__ import annotations

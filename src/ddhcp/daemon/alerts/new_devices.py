@@ -9,7 +9,7 @@ Partners are servers that hear the same devices, but only one of them should ann
 regularly (``cluster/evidence.py``). A report lists the sender's waiting devices, and those of the partners' waiting
 devices that the sender has long known. Example: A and B both list a device, and A has the lower node identity. A
 announces the device, and then reports it as known, so B drops it. B defers to A only while A lists the device, so no
-notice is lost if A is dead, of an older version, or without alerts.
+notice is lost if A is dead, or without alerts.
 
 After each start, a server copies the devices that its partners know, one page with each report.
 """

@@ -179,7 +179,7 @@ class ClientCommands:
         hosts = []
         row_labels = []
         for number, row in enumerate(rows, 1):
-            # In version 0.4, "label" names the row in errors. It still does in a row without "place".
+            # In a row without "place", "label" names the row in errors.
             place = string_argument(row, "place" if "place" in row else "label", MAX_SEARCH) or f"row {number}"
             try:
                 hosts.append(self._read_host(row))
@@ -299,7 +299,7 @@ def _not_reserved(device: bytes, subnet: edits.Network | None) -> RequestError:
 def _has_client_id(client: Client, digits: str) -> bool:
     """Return whether a client has the client identifier ``digits``, which is hexadecimal, or "" for none.
 
-    Older nodes do not report the usual identifier, which only repeats hardware type and address. So that identifier is
+    A report may omit the usual identifier, which only repeats hardware type and address. So that identifier is
     treated as equal to none.
     """
     reported = client.client_id.hex()

@@ -295,7 +295,7 @@ class ClientList:
     def _lease(self, client: AnyClient) -> StoredLease:
         """Return a client's lease, converting a peer's report.
 
-        A report without ``details``, from a version before 0.7, has only six bytes of chaddr. If the local replica is
+        A report without ``details`` has only six bytes of chaddr. If the local replica is
         of the same client, it supplies the whole chaddr and identity.
         """
         if isinstance(client, StoredLease):

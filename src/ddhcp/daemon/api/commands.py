@@ -306,7 +306,7 @@ class Api:
 
         def completed(found: replies.Leases) -> replies.Leases:
             if ipv6:
-                found["family"] = 6  # older daemons ignore the argument, so the answer repeats it
+                found["family"] = 6
             return self._hosts.with_labels(found)
 
         page = self._lease_page(arguments, ipv6=ipv6)

@@ -7,7 +7,7 @@ Example: A's report shows recent DISCOVERs through a relay agent and B's shows n
 For ``ddhcpctl check``, each server also runs a *trial*: it sends requests on its links as a client would, and tries the
 routers and DNS servers that it gives to clients.
 
-Only partners are asked regularly, by unicast, so a mesh has no such traffic. Older versions do not reply.
+Only partners are asked regularly, by unicast, so a mesh has no such traffic.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from ..links.peer_links import PeerLinks
 QUIET_S: Final = 3600.0  # a group that was heard within this time is not checked
 # A group counts as filtered after this many lost multicasts in a row. At 20 % random loss, 1 check in 15,000 errs.
 MISSES: Final = 6
-MAX_REQUESTS: Final = 12  # rounds of requests in one check; older nodes ignore them
+MAX_REQUESTS: Final = 12  # rounds of requests in one check
 REQUEST_GAP_S: Final = 2.0
 RECHECK_S: Final = 30.0  # between checks while a group is unheard, or no peer can be asked
 MAX_PAUSE_S: Final = 600.0  # otherwise the pause doubles up to this

@@ -1,7 +1,7 @@
 """Ask a few mesh nodes, once after the start, which nodes they have known. ``core/membership/sightings.py`` says why.
 
-A peer is *informed* once its own asking has ended. Any other peer may have just lost its store too, and a peer before
-version 0.9 does not reply. So this node asks one peer after another, until enough informed ones have replied.
+A peer is *informed* once its own asking has ended. Any other peer may have just lost its store too.
+So this node asks one peer after another, until enough informed ones have replied.
 """
 
 from __future__ import annotations

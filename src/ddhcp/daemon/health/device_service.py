@@ -128,7 +128,7 @@ def _during_waits(
         return UNKNOWN, f"New ones{where} depend on {labels(cut_off)}, which is cut off."
     if rivals:  # such as the partner of a server that has lost its disk during a partition
         return UNKNOWN, f"New ones{where} depend on {listed(rivals)}, which is no partner."
-    # Partners that have just started, or have an older version, do not report their waits.
+    # Partners that have just started do not report their waits.
     has_reports = any(partner.pools_open_at is not None for each in subnets for partner in each.servers[1:])
     if running and not has_reports:
         return UNKNOWN, f"New ones{where} depend on {labels(running)}."

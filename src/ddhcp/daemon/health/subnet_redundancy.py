@@ -440,7 +440,7 @@ class SubnetRedundancy:
     ) -> Server:
         if self._node.inspect.is_muted:
             return Server(name, UNREADY if peer == NO_PEER else UNPROVEN)
-        if peer not in seen:  # a partner of an older version sends no report
+        if peer not in seen:  # it has sent no report
             return _judge_by_answers(name, [self._node.inspect.client_address(peer)], seen.values())
         seen_of_running = [each for other, each in seen.items() if other != peer]
         return _judge_by_reports(name, seen[peer], seen_of_running, seen_of_absent)

@@ -23,7 +23,7 @@ from ..cluster.requests import Outcome
 from .recorder import HistoryRecorder
 
 CHECK_INTERVAL_S: Final = 10.0
-MAX_RETRY_S: Final = 3600.0  # the longest pause between attempts; a node of version 0.3 never answers
+MAX_RETRY_S: Final = 3600.0  # the longest pause between attempts
 # A copy begins this much earlier than needed: a peer counts as silent only after a delay, and clocks may differ.
 MARGIN_S: Final = 300
 

@@ -337,8 +337,7 @@ class PeerLinks:
             return interface, "it has no Ethernet address, so it needs swarm.key-file and swarm.routed-port"
         if interface.is_duplicate:
             return interface, DUPLICATE_ADDRESS
-        # Peers of older versions identify this node by its link-local address. So an address that it has used before is
-        # preferred, as long as the interface still has that address.
+        # Peers know this node by its link-local address, so it keeps a former one while the interface has it.
         previous = [self._reported.address] if self._reported is not None else []
         previous += [self.stored.address, self.stored.link_address] if self.stored is not None else []
         for address_before in previous:

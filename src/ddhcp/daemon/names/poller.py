@@ -1,8 +1,8 @@
 """Fetch every peer's leases that have host names, so that this node can publish the names of all clients.
 
 A *round* asks each peer for all its pages of leases (its *listing*), unless the peer's notice shows that the last
-listing is unchanged. Older versions send no notices, and partners are not asked for any: their link has room, and a
-partner's renewals decide contested names at once. Such peers are asked in every round, and are then sent this node's
+listing is unchanged. Partners are not asked for notices: their link has room, and a
+partner's renewals decide contested names at once. Partners are asked in every round, and are then sent this node's
 *rankings*: its winners of the names that several clients want.
 
 A peer that does not answer is skipped for more and more rounds. All runs on the event loop.
@@ -37,7 +37,7 @@ MEMOS_PER_S = 5  # messages, on average: a larger swarm is polled less often
 NAMES_PER_S = 5000  # likewise, since each round merges all listings
 NOTICE_LIFETIME_S = 3.2 * PAUSES_S[-1]  # a peer is asked again after three lost notices
 UNKNOWN_AGE_S = 2**31  # a reply gives an unknown time since the last renewal as more than this
-MAX_SKIPPED_ROUNDS = 20  # for a peer that never answers, such as one of an older version
+MAX_SKIPPED_ROUNDS = 20  # for a peer that never answers
 
 Listings = dict[NodeIdentity, list[NamedLease]]
 

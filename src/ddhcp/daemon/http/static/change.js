@@ -9,7 +9,7 @@ import { askForToken, keepPerson, session } from "./session.js";
 import { html, shared, useEffect, useRef, useState } from "./view.js";
 
 const MAX_FILE_BYTES = 4 << 20; // the daemon closes the connection on a larger body, which hides its answer
-const UNCONFIRMED = { "opted-out": "opted out", older: "older version", "no-key": "no swarm key" };
+const UNCONFIRMED = { "opted-out": "opted out", older: "not known to run ddhcp", "no-key": "no swarm key" };
 const OVERTAKEN = "Somebody else has changed the configuration meanwhile. Their change stays, except as shown here.";
 
 const current = shared(null);

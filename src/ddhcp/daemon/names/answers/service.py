@@ -27,7 +27,7 @@ from .zones import Zones
 
 REFRESH_S = 3.0  # networks and peers change without notice
 SERVER_NAME_INTERVAL_S = 60.0  # between requests to a peer that sends no notices
-FIRST_REQUESTS = 3  # sent sooner, while the peer has not replied; older versions never do
+FIRST_REQUESTS = 3  # sent sooner, while the peer has not replied
 
 
 class DnsAnswers:

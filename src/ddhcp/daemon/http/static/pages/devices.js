@@ -22,7 +22,7 @@ const MISSING = {
   silent: "is missing",
   private: "does not share its clients",
   classic: "runs ddhcpd",
-  older: "runs an older version",
+  older: "has not said which program it runs",
   endless: "did not finish its list",
 };
 
