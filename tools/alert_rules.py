@@ -16,7 +16,6 @@ BY_OTHER_METRICS = frozenset(
         "server-link-down",
         "disputes",
         "clients-waiting",
-        "pool-nearly-full",
         "store-failing",
     }
 )

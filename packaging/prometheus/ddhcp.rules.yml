@@ -16,20 +16,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot serve its clients"
           description: "ddhcpctl status on that node, or its /readyz, gives the cause and the remedy."
-      - alert: DdhcpPoolNearlyFull
-        expr: 1 - ddhcp_subnet_free_addresses / ddhcp_subnet_addresses > 0.9
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "Subnet {{ $labels.subnet }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
-          description: "New clients get no lease once all dynamic addresses are in use. Enlarge the range or shorten the leases."
-      - alert: DdhcpPool6NearlyFull
-        expr: 1 - ddhcp_dhcp6_pool_free / ddhcp_dhcp6_pool_size > 0.9
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "Pool {{ $labels.pool }} of {{ $labels.subnet }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
-          description: "New DHCPv6 clients get nothing once it is full. Enlarge the range or prefix pool, or shorten the leases."
       - alert: DdhcpClientsWaiting
         expr: ddhcp_clients_waiting > 0
         for: 2m
@@ -261,7 +247,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: No free address"
-          description: "A subnet or prefix pool is full, and no other on its link has room. Enlarge the range, or shorten the leases."
+          description: "A subnet or prefix pool has no address left for this server, and no other on its link has room. Enlarge the range, or shorten the leases."
+      - alert: DdhcpPoolNearlyFull
+        expr: ddhcp_problem{name="pool-nearly-full"} == 1 unless on (job, instance) ddhcp_problem{name=~"pool-full"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Few free addresses"
+          description: "A tenth of a link's pools is left for this server, or half of its share while a partner is missing. Enlarge the range, or shorten the leases."
       - alert: DdhcpReservationsMissing
         expr: ddhcp_problem{name="reservations-missing"} == 1
         for: 5m

@@ -199,6 +199,8 @@ def test_a_later_change_is_not_offered_for_undoing(server):
     warnings = server.ask("config-remove", keys=["subnet 192.168.1.0/24"])["warnings"]
     assert not [each for each in left_behind(warnings) if "attic" in each]
     assert server.networks() == []
+    devices = server.ask("status")["devices"]
+    assert (devices["level"], devices["text"]) == ("failing", "No device gets an address, as no subnet is left.")
     server.ask("config-set", values={"lease-time": "2h"})
     problem = server.problems()["subnet-removed"]
     assert problem["remedies"] == []

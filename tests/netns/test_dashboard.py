@@ -270,7 +270,13 @@ def test_long_lists_are_paged_filtered_and_sorted(site: Site, page: Page) -> Non
 def test_an_unknown_state_of_a_partner_is_shown_as_the_daemon_words_it(site: Site, page: Page) -> None:
     status = Daemon(site.mesh.nodes[0].socket).ask("status")
     page.route("**/api/v1/status", lambda route: route.fulfill(json=status))
-    partner = {"name": "garage", "address": "fe80::2", "state": "down", "phase": "a-new-state", "meaning": "It is off."}
+    partner = {
+        "name": "garage",
+        "address": "fe80::2",
+        "state": "down",
+        "condition": "a-new-state",
+        "meaning": "It is off.",
+    }
     status["redundancy"]["peers"] = [partner | {"ends_s": 3600, "at_end": "It ends", "command": "ddhcpctl mend it"}]
     status["mesh"] = None
     page.reload()

@@ -164,6 +164,7 @@ class Usage(TypedDict):
     free: Count
     free_here: Annotated[Count, "Free addresses that this node can lease without its peers"]
     available: Available
+    level: NotRequired[Annotated[str, "Whether many, few or none are available", one_of("ok", "warning", "failing")]]
 
 
 class Status6(TypedDict):
@@ -185,6 +186,9 @@ class ReplicaPeer(NamedNode):
     phase: Annotated[
         str, "Failover state", one_of("normal", "interrupted", "stopped", "partner-down", "unconfirmed", "recovering")
     ]
+    condition: NotRequired[Annotated[str, "State and phase in a few words, for people"]]
+    heard: NotRequired[Annotated[bool, "Whether the peer is up, and has answered since this node's start"]]
+    can_retire: NotRequired[Annotated[bool, "Whether the peer shows no sign of life, so that it may be retired"]]
     meaning: Annotated[str, "What the failover state means for clients"]
     ends_s: Annotated[Count | None, "Time until the state, or the wait in it, ends by itself"]
     at_end: Annotated[str | None, "What happens after ends_s"]
@@ -274,7 +278,30 @@ class Dashboard(TypedDict):
     url: str
 
 
-class Status(NamedNode, KeyAndConfig):
+class CheckedServer(TypedDict):
+    name: str
+    state: Annotated[str, one_of("checked", "no-answer", "absent", "not-asked")]
+
+
+class LastCheck(TypedDict):
+    time: UnixTime
+    age_s: Count
+    outdated: Annotated[bool, "The configuration or the problems have changed since"]
+    servers: list[CheckedServer]
+    subnets: Count
+    findings: Annotated[list[Problem], "Those that the status did not have"]
+
+
+class Verdict(TypedDict):
+    health: Health
+    state: NotRequired[Annotated[str, "As in /readyz", one_of("ok", "warning", "failing", "learning", "stopping")]]
+    ready: NotRequired[Annotated[bool, "Whether /readyz answers 200"]]
+    devices: NotRequired[DeviceService]
+    failover: NotRequired[Failover]
+    stop: NotRequired[StopSafety]
+
+
+class Status(NamedNode, KeyAndConfig, Verdict):
     version: str
     build: Annotated[str, one_of("compiled", "pure Python")]
     instance: Instance
@@ -282,10 +309,7 @@ class Status(NamedNode, KeyAndConfig):
     uptime_s: Count
     node_id: NodeId
     client_address: ClientAddress
-    health: Health
-    ready: NotRequired[Annotated[bool, "Whether /readyz answers 200"]]
-    devices: NotRequired[DeviceService]
-    failover: NotRequired[Failover]
+    check: NotRequired[Annotated[LastCheck | None, "The last check on this node since its start"]]
     attention: NotRequired[Annotated[list[Attention], "The problems, grouped by cause"]]
     problems: list[Problem]
     learning: bool
@@ -310,7 +334,6 @@ class Status(NamedNode, KeyAndConfig):
     ipv6: Annotated[Status6 | None, "DHCPv6, which the other counts omit; null if no node has an IPv6 subnet"]
     redundancy: Redundancy
     subnet_redundancy: SubnetCounts
-    stop: NotRequired[StopSafety]
     subnets_lacking_redundancy: NotRequired[Annotated[Count, "Subnets with fewer servers than intended"]]
     registry: Registry | None
     promise_margin_s: Annotated[float | None, "Time until this node's first claim expires unless refreshed"]
@@ -343,11 +366,6 @@ class SubnetRedundancy(TypedDict):
     possible: Annotated[Count, "Those, and the servers without evidence either way"]
     text: Annotated[str, "Cause and remedy; empty if the subnet is redundant or unused"]
     servers: list[SubnetServer]
-
-
-class CheckedServer(TypedDict):
-    name: str
-    state: Annotated[str, one_of("checked", "no-answer", "absent", "not-asked")]
 
 
 class CheckedSubnet(TypedDict):

@@ -123,6 +123,7 @@ class ReplicaPeerView:
     ``ends_s``: seconds until that state, or the wait for its leases, ends by itself; None if it does not.
     ``sooner``: the subnets in which it counts as down before ``ends_s``, each with the seconds left or 0.
     ``is_slow``: it has reported a slow disk or CPU.
+    ``is_awaited``: it is "up" only until it has had the time to answer, as this node has just started.
     ``locator``: its present address. ``withholds_s``: if the peer runs, the seconds until its own last wait ends.
     """
 
@@ -139,6 +140,7 @@ class ReplicaPeerView:
     withholds_s: float = 0.0
     sooner: tuple[tuple[str, float], ...] = ()
     is_slow: bool = False
+    is_awaited: bool = False
 
     @property
     def is_running(self) -> bool:

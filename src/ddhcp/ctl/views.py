@@ -265,7 +265,9 @@ def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[Renderab
 
 
 def _usage(row: replies.Usage, columns: Sequence[str]) -> list[object]:
-    full = f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
+    usable = row["size"] - withheld(row)
+    percent = 100 * (usable - available(row)) // usable if usable else 100
+    full = f"{percent} %" if row["size"] else None
     cells = {"used": row["used"], "free": available(row), "withheld": withheld(row), "full": full}
     return [cells[name] for name in columns]
 

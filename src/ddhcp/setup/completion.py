@@ -136,7 +136,7 @@ class Completion:
         self._dialogue.say("Checking the servers and what clients are told ...")
         try:
             for _ in range(MAX_CHECKS):
-                check = self._instance.daemon.ask(commands.CHECK)
+                check = self._instance.daemon.ask(commands.CHECK, keep=False)  # the set-up is not over yet
                 servers = (server for subnet in check["subnets"] for server in subnet["redundancy"]["servers"])
                 if not any(server["state"] == UNREADY for server in servers):
                     break

@@ -29,5 +29,5 @@ def test_headline(subnets, partners, unreplicated, replicas, said):
     judged = [Judgement(SUBNET, [Server("", state) for state in each.split()]) for each in subnets]
     peers = tuple(ReplicaPeerView(b"", "", state, 0, True, False) for state in partners.split())
     view = RedundancyView(9, unreplicated, peers, 0, None, 0)
-    found = FailoverVerdict(judged, {dhcp.SINGLE_SERVER_SUBNETS: ()}).as_json(view, replicas, is_ready=True)
+    found = FailoverVerdict(judged, {dhcp.SINGLE_SERVER_SUBNETS: ()}).as_json(view, replicas)
     assert f"{found['headline']}: {found['text']}".startswith(said)

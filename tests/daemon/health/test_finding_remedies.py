@@ -45,7 +45,7 @@ def test_the_remedies_of_an_outage_end_its_findings(servers, end, ended, expecte
     for remedy in problems(lan)["peer-missing"]["remedies"]:
         Host(lan, 0).ask(**remedy)
     lan.run_for(1)
-    assert "peer-missing" not in problems(lan)
+    assert "No contact" not in str(problems(lan))
     for problem in problems(lan).values():
         recommended(problem)
 

@@ -13,6 +13,7 @@ import pytest
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.inspection import supply
+from ddhcp.core.policy import AddressRange, Policy
 from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.core.views import WaitView
 from ddhcp.ctl import top, views, views_status
@@ -28,6 +29,7 @@ from support.virtual_mesh import MESH, VirtualMesh
 
 POOL = Pool(0x0A000080, 26, 4)
 WIDE_POOL = Pool(POOL.prefix, 25, 4)
+TWENTY = AddressRange(0x0A000090, 0x0A0000A3)
 
 
 def site(servers):
@@ -156,18 +158,18 @@ def relayed_site():
     return lan
 
 
-def test_a_subnet_is_withheld_by_the_lease_time_that_the_missing_partner_had_there():
+def test_a_missing_partners_share_stays_withheld_in_every_subnet():
     lan = relayed_site()
     lan.kill(1)
     lan.reconfigure(policy=relayed_subnets("2m").policy)
     lan.run_for(1800)
     rows = Host(lan, 0).ask("subnets")["subnets"]
-    assert [row["available"] == row["free"] for row in rows[1:]] == [True] * 3 + [False] * 3
+    assert all(0 < row["available"] < row["free"] for row in rows)
     assert Host(lan, 0).status()["addresses"]["available"] == sum(row["available"] for row in rows)
 
 
 @pytest.mark.interpreted
-def test_only_a_new_status_counts_and_like_subnets_share_their_verdicts(monkeypatch):
+def test_a_status_counts_once_and_like_subnets_share_their_verdicts(monkeypatch):
     lan = relayed_site()
     lan.kill(1)
     health = Host(lan, 0).api.health
@@ -176,12 +178,13 @@ def test_only_a_new_status_counts_and_like_subnets_share_their_verdicts(monkeypa
     wait_s = supply.SupplyInspection._wait_s
     monkeypatch.setattr(supply.SupplyInspection, "_wait_s", lambda *given: asked.append(given) or wait_s(*given))
     found = health.findings()
-    assert not asked
+    for_counts = len(asked)
+    assert 0 < for_counts <= 6, "for three lease times, in the own share and outside it"
     lan.nodes[0].subnets.supply.waits(lan.now)
-    for_waits = len(asked)
+    for_both = len(asked)
     status = health.status()
     assert status["problems"] == [each.as_json() for each in found]
-    assert 0 < len(asked) - 2 * for_waits <= 6, "for three lease times, in the own share and outside it"
+    assert len(asked) == 2 * for_both
     assert health.status(shared=True) is status
     assert health.findings() is health.findings()
     lan.start(1)
@@ -359,3 +362,75 @@ def test_a_starting_server_counts_the_prefixes_of_no_pool(is_mesh_node, can_comm
     no_pool = node.subnets.room.count([], 0.0)
     assert node.subnets.supply.counter(0.0)(no_pool) == 0
     assert node.subnets.supply.delays([no_pool], 0.0) == []
+
+
+def shortage(lan):
+    return {name: each for name, each in problems(lan).items() if name.startswith("pool-")}
+
+
+def test_a_survivor_warns_when_half_of_its_share_is_gone_and_is_full_when_all_is():
+    lan = VirtualLan(pool=WIDE_POOL)
+    lan.kill(1)
+    host = Host(lan, 0)
+    (subnet,) = host.ask("subnets")["subnets"]
+    last_calm = subnet["available"] // 2 + 1
+    lan.arrive(subnet["available"] - last_calm)
+    assert (shortage(lan), host.ask("subnets")["subnets"][0]["level"]) == ({}, "ok")
+    lan.arrive(1)
+    warning = shortage(lan)["pool-nearly-full"]
+    assert f"({last_calm - 1} left for this server, " in warning["text"]
+    assert [each["command"] for each in warning["remedies"]] == ["peer-down"]
+    assert host.ask("subnets")["subnets"][0]["level"] == "warning"
+    assert f'ddhcp_subnet_free_addresses{{subnet="{WIDE_POOL}"}} {last_calm - 1}.0' in host.metrics()
+    lan.arrive(last_calm - 1)
+    assert {name: each["level"] for name, each in shortage(lan).items()} == {"pool-full": "warning"}
+    assert " 100 % " in rendered(views.subnets(host.ask("subnets")["subnets"]))
+    lan.declare_down(1, at=0)
+    assert shortage(lan)["pool-full"]["remedies"] == []
+    lan.start(1)
+    lan.run_for(30)
+    assert shortage(lan) == {}
+
+
+def test_a_server_that_is_cut_off_from_its_partner_is_told_to_repair_the_link():
+    lan = site(2)
+    lan.partition(splits_lan=False)
+    lan.run_for(80)
+    lan.arrive(Host(lan, 0).status()["addresses"]["available"] - 1, at=0)
+    warning = shortage(lan)["pool-nearly-full"]
+    assert ("Repair the server link" in warning["text"], warning["remedies"]) == (True, [])
+
+
+def test_a_busy_survivor_with_a_large_share_has_no_shortage():
+    lan = VirtualLan(3, pool=WIDE_POOL)
+    lan.kill(2)
+    lan.arrive(50)
+    counts = Host(lan, 0).status()["addresses"]
+    assert counts["available"] < counts["used"]
+    assert shortage(lan) == {}
+
+
+def test_an_idle_survivor_with_a_small_share_has_no_shortage():
+    lan = VirtualLan(4, pool=WIDE_POOL)
+    for number in (1, 2, 3):
+        lan.kill(number)
+    counts = Host(lan, 0).status()["addresses"]
+    assert 3 * counts["available"] <= counts["free"]
+    assert shortage(lan) == {}
+
+
+@pytest.mark.parametrize("event", [restore, break_the_disk])
+def test_a_survivors_own_wait_or_fault_is_not_called_a_full_pool(event):
+    lan = site(2)
+    lan.kill(1)
+    event(lan)
+    assert Host(lan, 0).status()["addresses"]["available"] == 0
+    assert shortage(lan) == {}
+
+
+def test_exactly_nine_tenths_are_nearly_full():
+    lan = VirtualLan(1, pool=POOL, policy=Policy(ranges=(TWENTY,)))
+    lan.arrive(17)
+    assert shortage(lan) == {}
+    lan.arrive(1)
+    assert "(18 of 20 taken)" in shortage(lan)["pool-nearly-full"]["text"]

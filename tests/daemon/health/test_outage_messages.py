@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import dotted
-from ddhcp.core.policy import Network, Policy, Profile, Subnet
+from ddhcp.core.policy import Network, Policy, Profile, Reservation, Subnet
 from ddhcp.ctl import views_status
 from ddhcp.ctl.formatting import console
 from ddhcp.daemon.runtime.deferred import Deferred
@@ -36,28 +36,49 @@ def lan():
     return lan
 
 
+def test_an_outage_is_told_from_what_devices_notice_to_when_peer_down_is_safe(lan):
+    left = Host(lan, 0).status()["addresses"]["available"]
+    assert problems(lan)["peer-missing"]["text"] == (
+        f"No contact with fe80::2 for 1m 40s. Meanwhile, new devices get leases of at most 10m 00s. {left} addresses "
+        "are left for new devices. Bring fe80::2 back. Only if it is off and will stay off, run "
+        "`ddhcpctl peer-down fe80::2` to take its free addresses over within 10m 14s."
+    )
+
+
 def test_the_status_says_what_happens_when_a_phase_ends(lan, capsys):
-    assert "This server declares it down in " in shown(Host(lan, 0).ask("status"), capsys)
+    assert "declares it down" not in shown(Host(lan, 0).ask("status"), capsys)
+    configure(lan, 0, peer_down_after_s=7200)
+    said = shown(Host(lan, 0).ask("status"), capsys)
+    assert "This server declares it down in 1h" in said
+    assert "The timer does that in 1h" in said
     declare_down(lan)
     assert "The takeover is complete in " in shown(Host(lan, 0).ask("status"), capsys)
 
 
-def test_a_takeover_is_dated_by_the_subnet_with_the_shortest_leases(capsys):
-    guests = Subnet(Network(0x0A000000, 24), profile=Profile(lease_time_s=3600))
-    lan = VirtualLan(lease_time_s=7 * 86400, policy=Policy(subnets=(Subnet(Network(0x0A001400, 24)), guests)))
+def test_a_takeover_is_not_dated_by_a_subnet_without_free_addresses():
+    hosts = Subnet(Network(0x0A001400, 24), is_dynamic=False, profile=Profile(lease_time_s=7 * 86400))
+    printer = Reservation(address=0x0A001409, hardware_addresses=(b"\2" + bytes(5),))
+    lan = VirtualLan(lease_time_s=3600, policy=Policy(subnets=(hosts,), reservations=(printer,)))
+    lan.kill(0)
     lan.kill(1)
-    assert "In 10.0.0.0/24, it counts as down in 2h 00m" in shown(Host(lan, 0).ask("status"), capsys)
-    lan.run_for(7300)
-    assert "In 10.0.0.0/24, it already counts as down" in problems(lan)["peer-missing"]["text"]
+    lan.run_for(1800)
+    lan.start(0)  # it cannot know what its partner has granted meanwhile
+    lan.run_for(200)
+    assert "free addresses over within 1h" in problems(lan)["peer-missing"]["text"]
 
 
-def test_an_unconfirmed_partner_is_not_shown_as_up(lan, capsys):
+def test_the_subnet_with_the_fewest_addresses_left_is_named():
+    small = Subnet(Network(0x0A001400, 27), relays=(Network(0x0A001401, 32),))
+    lan = VirtualLan(policy=Policy(subnets=(small,)))
+    lan.kill(1)
+    left = min(row["available"] for row in Host(lan, 0).ask("subnets")["subnets"])
+    assert f" {left} addresses are left for new devices in 10.0.20.0/27, " in problems(lan)["peer-missing"]["text"]
+
+
+def test_waiting_clients_are_counted(lan, capsys):
     status = Host(lan, 0).ask("status")
-    status["redundancy"]["peers"][0] |= {"state": "up", "phase": "unconfirmed"}
     status["leases"]["waiting"] = 1
-    text = shown(status, capsys)
-    assert ": not reached yet" in text
-    assert "free on this server, 1 client waiting" in text
+    assert "free on this server, 1 client waiting" in shown(status, capsys)
 
 
 def test_a_dead_partner_is_not_blamed_on_its_configuration_or_the_firewall(lan):

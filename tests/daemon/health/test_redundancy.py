@@ -13,7 +13,6 @@ from ddhcp.core import dotted
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.policy import Policy, Reservation
-from ddhcp.core.state.context import grace_period_s
 from ddhcp.core.views import WaitView
 from ddhcp.ctl import commands
 from ddhcp.daemon.api.arguments import RequestError
@@ -214,10 +213,10 @@ PEER_DOWN = f"ddhcpctl peer-down {PEER}"
     ("outage", "mode", "phase", "meaning", "ends_s", "command"),
     [
         (lambda lan: None, None, "normal", "replicated", None, None),
-        (stop, None, "stopped", "serves all clients", grace_period_s(LEASE_S), None),
-        (stop, NEVER, "stopped", "serves all clients", None, PEER_DOWN),
-        (kill, None, "interrupted", "only this server's free addresses", 2 * LEASE_S, PEER_DOWN),
-        (kill, NEVER, "interrupted", "only this server's free addresses", None, PEER_DOWN),
+        (stop, LEASE_S, "stopped", "serves all clients", LEASE_S, None),
+        (stop, None, "stopped", "serves all clients", None, PEER_DOWN),
+        (kill, LEASE_S, "interrupted", "only this server's free addresses", LEASE_S - 100, PEER_DOWN),
+        (kill, None, "interrupted", "only this server's free addresses", None, PEER_DOWN),
         (cut_the_cable, NEVER, "interrupted", "only this server's free addresses", None, None),
         (declare_down, None, "partner-down", "takes over", 600, None),
         (return_alone, None, "unconfirmed", "stored leases are renewed", 95, None),
@@ -265,7 +264,7 @@ def test_peer_down_names_a_third_server_that_delays_the_takeover(is_stopped, cap
     kill(lan)
     host = Host(lan, 0)
     assert (
-        bool(re.search(r"run `ddhcpctl peer-down \S+`.{,5} `ddhcpctl peer-down \S+`;", str(host.ask("status"))))
+        bool(re.search(r"run `ddhcpctl peer-down \S+`.{,5} `ddhcpctl peer-down \S+` to", str(host.ask("status"))))
         == is_stopped
     )
     commands.peer_down(host, Namespace(json=False, node=PEER))
@@ -289,6 +288,7 @@ def test_peer_down_does_not_say_that_a_partner_was_heard_which_has_not_been_reac
 
 def test_a_partner_is_down_when_the_announced_time_is_over() -> None:
     lan = pair()
+    lan.reconfigure(peer_down_after_s=3600)
     kill(lan)
     lan.run_for(Host(lan, 0).ask("status")["redundancy"]["peers"][0]["ends_s"])
     assert lan.phases(0) == ["partner-down"]

@@ -18,6 +18,7 @@ forecasts with what clients get.
 from __future__ import annotations
 
 import math
+import random
 from dataclasses import dataclass
 
 from ...dhcp import suboptions
@@ -119,6 +120,17 @@ class ForecastInspection(Component):
     def of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
         """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down too."""
         return self._if_lost(self._with_missing_partners(missing), index, None, now)
+
+    def of_free_addresses(self, now: float) -> Forecast:
+        """Return the takeover of the missing partners' free addresses. A subnet without a range has none."""
+        plan = self._leases.plan
+        forecast = Forecast()
+        for scope in filter(plan.size_of, plan.scope_numbers):
+            blocks = plan.blocks_of(scope)
+            # The wait is longest in a block of which this node has no copy.
+            unclaimed = self._table.free.sample(random.Random(0), 1, blocks)
+            forecast |= self.of_takeover([], BlockIndex(next(iter(unclaimed), blocks[0][0])), now)
+        return forecast
 
     def of_renewals(self, lease: Lease, now: float) -> Forecast:
         """Return the wait for the missing servers that may have renewed a binding."""

@@ -127,7 +127,7 @@ class Alerts:
         if now < self._look_at:
             return
         self._look_at = now + LOOK_EVERY_S
-        findings = [*self._health.findings(), *self._partners_down(now)]
+        findings = list(self._health.findings())
         mesh = self._health.mesh()
         own = mesh.to_report(self._node.inspect.address)
         findings += self._missing_nodes(mesh, own)
@@ -143,17 +143,6 @@ class Alerts:
         self._is_unsaved |= bool(changes.all or changes.to_send)
         self._send(now)
         self._save()
-
-    def _partners_down(self, now: float) -> Iterator[Finding]:
-        """Return a "peer-missing" finding for each partner that has been declared down.
-
-        The status no longer warns of such a partner. Without this finding, the alert would end as if the partner had
-        returned.
-        """
-        for peer in self._node.inspect.known_peers(now):
-            if peer.is_partner and peer.state == "down":
-                text = f"{label(peer)} is down. {FINDINGS['peer-missing'].remedy}"
-                yield finding("peer-missing", text, subjects=[label(peer)])
 
     def _missing_nodes(self, mesh: MeshNodes, to_report: Sequence[PeerView]) -> Iterator[Finding]:
         """Yield "peer-missing" for the mesh nodes that this node reports, and prolong it while a node stays missing.

@@ -93,7 +93,7 @@ class Api:
         self.options = OptionCommands(node, lambda event: self._host.feed_event(event), clock)
         handlers = (
             _serve(commands.STATUS, lambda arguments: health.status(shared=arguments["shared"])),
-            _serve(commands.CHECK, lambda arguments: health.check.run()),
+            _serve(commands.CHECK, lambda arguments: health.check(keeps_result=arguments["keep"])),
             _serve(commands.STATISTICS, self._statistics),
             _serve(commands.BLOCKS, self._blocks),
             _serve(commands.MAP, self._map),

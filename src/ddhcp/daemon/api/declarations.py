@@ -94,7 +94,7 @@ _LISTED = {"limit": unsigned("Reservations to list in the reply", maximum=MAX_PA
 
 COMMANDS: Final[Mapping[str, Declaration]] = {
     commands.STATUS: Declaration(socket_only={"shared": boolean("Accept one that is seconds old", default=False)}),
-    commands.CHECK: Declaration(),
+    commands.CHECK: Declaration(socket_only={"keep": boolean("Show the result in the status", default=True)}),
     commands.STATISTICS: Declaration(),
     commands.BLOCKS: Declaration(
         {"after": unsigned("First block index", maximum=MAX_BLOCKS, default=0), "limit": LIMIT}

@@ -102,7 +102,7 @@ def _require_silent(node: Node, peer: ReplicaPeerView) -> ReplicaPeerView:
     if peer.state == "up":
         heard = f"is up (last heard {duration(int(peer.silent_s))} ago); stop it, and"
         why = "has not been reached yet;" if peer.phase == UNCONFIRMED else heard
-        raise RequestError(f"{label(peer)} {why} wait until `ddhcpctl status` shows it as unreachable", "conflict")
+        raise RequestError(f"{label(peer)} {why} wait until `ddhcpctl status` shows it as missing", "conflict")
     if peer.is_running:
         link = "client" if peer.is_on_client_link else "server"
         raise RequestError(

@@ -56,6 +56,7 @@ class Check:
         self._own_findings = own_findings
         self._clock = clock
         self._running: Deferred[replies.Check] | None = None
+        self.found: list[Finding] = []  # by the last check
 
     def run(self) -> Deferred[replies.Check]:
         """Return the answer to ``check``. While a check runs, further callers get the answer of that check."""
@@ -137,6 +138,7 @@ class Check:
             text = f"{listed(unchecked)} did not take part. The cause is a recent failure or an old release."
             found.append(finding("not-checked", text))
         found.sort(key=lambda each: each.level != FAILING)
+        self.found = found
         return {
             "result": worst_level(found),
             "servers": [{"name": self._name(peer), "state": state} for peer, state in states.items()],

@@ -1,4 +1,4 @@
-"""Answer "Do my devices get addresses?" once, for the status, the dashboard, probes, metrics and alerts.
+"""Answer "Do my devices get addresses?" for the verdict.
 
 The answer has two inputs: the impact that each finding declares (see ``findings.py``), and the time until each server
 can serve a new client. Known devices (which have a lease) and new devices are judged separately.
@@ -19,6 +19,7 @@ from .admission import Admission
 from .findings import FAILING, WARNING, Impact
 from .occurrences import Finding
 from .redundancy import labels
+from .rivals import rivals_on_client_links
 from .subnet_redundancy import NOT_SERVING, PROVEN, UNPROVEN, UNREADY, Judgement
 
 if TYPE_CHECKING:
@@ -39,19 +40,17 @@ def device_service(
     view: RedundancyView,
     judged: Collection[Judgement],
     admitted: Admission,
-    rivals: list[str],
     now: float,
 ) -> replies.DeviceService:
-    """Return the status's "devices" object.
-
-    ``judged``: each subnet with the state of its servers. ``rivals``: the servers that are no partners, but lease from
-    the same ranges to this server's clients.
-    """
+    """Return the status's "devices" object. ``judged``: each subnet with the state of its servers."""
+    rivals = rivals_on_client_links(node.service.rivals(now))
     running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
-    serves_nobody = any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found)
-    if serves_nobody and running and (text := _about_disconnection(judged)):
+    outages = {each.name for each in found if each.impact is Impact.THIS_SERVER and each.level == FAILING}
+    if "subnet-removed" in outages and (text := _about_removal(judged)):
         return _answer(NONE, NONE, FAILING, text, {})
-    if serves_nobody:
+    if outages and running and (text := _about_disconnection(judged)):
+        return _answer(NONE, NONE, FAILING, text, {})
+    if outages:
         return _without_this_server(node, running)
     if admitted.is_closed:
         return _answer(NONE, NONE, WARNING, f"No device gets an address: {admitted.cause}, and there is none.", {})
@@ -96,6 +95,14 @@ def device_service(
         sentences.append("Some may get a wrong address or wrong settings.")
     level = "ok" if known == new == ALL and not is_doubtful else WARNING
     return _answer(known, new, level, " ".join(sentences), waits)
+
+
+def _about_removal(judged: Collection[Judgement]) -> str:
+    """Say that the shared configuration, and so every partner, has no IPv4 subnet left; else ""."""
+    left = [each.subnet for each in judged if each.subnet.is_configured]
+    if not left:
+        return "No device gets an address, as no subnet is left."
+    return "No device gets an IPv4 address, as no IPv4 subnet is left." if all(x.is_ipv6 for x in left) else ""
 
 
 def _about_disconnection(judged: Collection[Judgement]) -> str:

@@ -56,6 +56,7 @@ def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:
             remedies |= dict.fromkeys(each.remedies)
     if definition.lacks_remedy and not remedies:
         texts[-1] += f" {definition.remedy}"
+    pages = (FINDINGS[each.name].dashboard_page for each in (cause, *consequences))
     return {
         "name": cause.name,
         "title": definition.title,
@@ -65,5 +66,5 @@ def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:
         "remedies": [each.as_json() for each in remedies],
         "subnets": list(cause.subnets),
         "consequences": details,
-        "dashboard_page": definition.dashboard_page,
+        "dashboard_page": next(filter(None, pages), None),
     }

@@ -1,4 +1,4 @@
-"""The one answer to "Would devices be served after another failure?", for the status, dashboard and ``/redundantz``."""
+"""Answer "Would devices be served after another failure?" for the verdict."""
 
 from __future__ import annotations
 
@@ -58,19 +58,22 @@ class FailoverVerdict:
             yield from _grouped("subnet-not-redundant", "No server could stand alone in", withheld)
 
     def as_json(
-        self, view: RedundancyView, replicas: int, *, is_ready: bool, is_closed: bool = False
+        self, view: RedundancyView, replicas: int, obstacle: str = "", *, is_closed: bool = False
     ) -> replies.Failover:
-        """Return the status's "failover" object. ``is_closed``: the configuration admits no device."""
+        """Return the status's "failover" object.
+
+        ``obstacle``: why this server could not stand in for another. ``is_closed``: the configuration admits no device.
+        """
         if is_closed:
             text = "Every device needs a reservation, and there is none."
             return {"redundant": False, "level": WARNING, "headline": _NOTHING_TO_LEASE, "text": text}
-        if objection := self._objection(view, replicas, is_ready=is_ready):
+        if objection := self._objection(view, replicas) or obstacle:
             severity = FAILING if self._unserved else WARNING
             return {"redundant": False, "level": severity, "headline": _NOT_REDUNDANT, "text": objection}
         level, headline, text = self._grade(view)
         return {"redundant": True, "level": level, "headline": headline, "text": text}
 
-    def _objection(self, view: RedundancyView, replicas: int, *, is_ready: bool) -> str:
+    def _objection(self, view: RedundancyView, replicas: int) -> str:
         """Say why the servers are not redundant; "" if they are."""
         if self._unserved:
             return self._share(self._unserved, "no server")
@@ -85,7 +88,7 @@ class FailoverVerdict:
         # After a start, a stored partner counts as up until it has had the time to answer.
         if {peer.phase for peer in view.peers if peer.is_partner and peer.state == "up"} == {UNCONFIRMED}:
             return "This server has not reached a partner since it returned."
-        return "" if is_ready else "This server is starting, stopping or failing."
+        return ""
 
     def _grade(self, view: RedundancyView) -> tuple[str | None, str, str]:
         """Return level, headline and text. The headline is "Redundant" only if no subnet is unproven."""

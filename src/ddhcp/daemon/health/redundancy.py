@@ -13,15 +13,15 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from ...console.durations import at_most, duration, is_endless
-from ...console.phrases import listed
+from ...console.durations import at_most, duration
+from ...console.phrases import counted, listed
 from ...control_protocol import commands
 from ...core import Node
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
 from ...core.identity.transport import MAX_ROUTED
-from ...core.inspection.forecast import Forecast
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
+from ...core.inspection.supply import Counter
 from ...core.state.blocks import BlockState
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
@@ -72,6 +72,9 @@ def redundancy_status(
                 "partner": peer.is_partner,
                 "on_client_link": peer.is_on_client_link,
                 "phase": peer.phase,
+                "condition": _condition(peer),
+                "heard": peer.state == "up" and not peer.is_awaited,
+                "can_retire": not (peer.is_running or is_muted),
                 "meaning": _meaning(peer, view),
                 "ends_s": None if peer.ends_s is None else math.ceil(peer.ends_s),
                 "at_end": _at_end(peer, view),
@@ -121,7 +124,42 @@ def _absent_partners(view: RedundancyView) -> list[ReplicaPeerView]:
     return [peer for peer in view.peers if peer.is_partner and peer.state != "up"]
 
 
+def lives_on_own_share(node: Node, view: RedundancyView) -> bool:
+    """Return whether a partner is missing, and no start, disk fault or wait withholds this server's own addresses."""
+    if not _absent_partners(view) or view.unconfirmed_s or view.recovering_s:
+        return False
+    return not (node.inspect.is_muted or node.inspect.totals().is_learning)
+
+
+def how_to_get_withheld(view: RedundancyView) -> tuple[str, list[Remedy]]:
+    """Say how a survivor gets the free addresses of its missing partners, and return the commands for that."""
+    absent = _absent_partners(view)
+    text = f"Bring {labels(absent)} back"
+    if any(peer.is_running for peer in absent):
+        return f"Repair the server link to {labels(absent)}", []
+    remedies = [Remedy(commands.PEER_DOWN, label(peer)) for peer in absent if peer.state != "down"]
+    if not remedies:
+        return f"{text}, or wait for the takeover", []
+    condition = "Only for a server that is off and will stay off"
+    return f"{text}. {condition}, run {_lines(remedies)}, and do so early, since a wait follows", remedies
+
+
+def _condition(peer: ReplicaPeerView) -> str:
+    """Name a peer's state for people, in the terminal and on every page."""
+    if peer.state == "down":
+        return "declared down"
+    if peer.state == "unreachable":
+        if peer.is_running:
+            return "cut off"
+        return "stopped" if peer.phase == STOPPED.name else "missing"
+    if peer.is_awaited or peer.phase == UNCONFIRMED:
+        return "not reached yet"
+    return RECOVERING if peer.phase == RECOVERING else "up"
+
+
 def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
+    if peer.is_awaited:
+        return _MEANINGS[UNCONFIRMED]
     if view.standing == DEMOTED.name and peer.is_running:
         return "It has served without this server, which renews its own leases and serves no new client."
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
@@ -167,9 +205,9 @@ def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
     return Remedy(commands.PEER_DOWN, label(peer))
 
 
-def redundancy_findings(node: Node, view: RedundancyView, now: float) -> Iterator[Finding]:
+def redundancy_findings(node: Node, view: RedundancyView, available: Counter, now: float) -> Iterator[Finding]:
     """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running."""
-    yield from _missing_peers(node, view, now)
+    yield from _missing_peers(node, view, available, now)
     if view.unreplicated:
         yield _unreplicated(view)
     yield from wait_findings(view, node.subnets.supply.scarce(view.waits, now), takeover_needs(view))
@@ -206,7 +244,7 @@ def _unreplicated(view: RedundancyView) -> Finding:
     return finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
 
 
-def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Finding]:
+def _missing_peers(node: Node, view: RedundancyView, available: Counter, now: float) -> Iterator[Finding]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
     if cut_off := [peer for peer in unreachable if peer.is_running]:
         cause = _TOO_SLOW if all(peer.is_slow for peer in cut_off) else _BROKEN_LINK
@@ -216,6 +254,15 @@ def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Fin
             f"{_DEMOTED if view.standing == DEMOTED.name else ''}",
             subjects=map(label, cut_off),
         )
+    if down := [peer for peer in _absent_partners(view) if peer.state == "down"]:
+        retirements = [Remedy(commands.RETIRE, label(peer)) for peer in down]
+        yield finding(
+            "peer-missing",
+            f"Declared down: {labels(down)}. Bring {labels(down)} back. For a server that will not return, run "
+            f"{_lines(retirements)}.",
+            remedies=retirements,
+            subjects=map(label, down),
+        )
     silent = [peer for peer in unreachable if not peer.is_running]
     if silent:
         # The text is about one peer: the most recent failure, or else the most recent clean stop.
@@ -224,10 +271,17 @@ def _missing_peers(node: Node, view: RedundancyView, now: float) -> Iterator[Fin
         # mesh node never does: it must ask the block's owner.
         foreign_blocks = node.inspect.totals().blocks[BlockState.CLAIMED]
         refuses_unknown_leases = view.has_resigned or (is_lone_mesh_node(view) and foreign_blocks > 0)
-        outlook, remedies = _outlook(latest, view, node.inspect.forecast.of_takeover([], None, now))
+        advice, remedies = _commands(node, latest, view, now)
+        sentences = (
+            f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}.",
+            _outlook(node, latest, view),
+            _addresses_left(node, view, available, now),
+            f"Bring {labels(silent)} back.",
+            advice,
+        )
         yield finding(
             "peer-missing",
-            f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}.{_sooner_timers(latest)} {outlook}",
+            " ".join(filter(None, sentences)),
             remedies=remedies,
             subjects=map(label, silent),
             impact=Impact.KNOWN_DEVICES if refuses_unknown_leases else None,
@@ -239,53 +293,62 @@ def _has_partner_in_sync(view: RedundancyView) -> bool:
     return any(peer.is_partner and peer.phase == NORMAL.name for peer in view.peers)
 
 
-def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Forecast) -> tuple[str, list[Remedy]]:
-    """Say what the absence of a peer means, and what the operator can do. The first fitting case wins.
+def _outlook(node: Node, peer: ReplicaPeerView, view: RedundancyView) -> str:
+    """Say what devices notice of a peer's absence. The first fitting case wins.
 
     Only ``device_service.py`` promises renewals, since they depend on the other findings too.
     """
-    peer_down = Remedy(commands.PEER_DOWN, label(peer))
+    if _has_partner_in_sync(view):
+        return "The other servers go on."
+    if view.standing == DEMOTED.name:
+        return "It has taken over without hearing this server, which prolongs no lease and serves no new client."
+    if view.unconfirmed_s:
+        return "That server is off, or the link needs repair."
+    if view.has_resigned:  # back from a clean stop, and not synchronised since
+        return "This server renews only the leases from before its shutdown, and handed most free addresses over then."
+    if all(each.phase == STOPPED.name for each in (peer, *_absent_partners(view))):
+        return _MEANINGS[STOPPED.name]
+    if peer.is_partner:
+        return f"Meanwhile, new devices get leases of at most {duration(node.config.lead_time_s)}."
+    return "" if peer.ends_s is None else "The mesh takes over by itself."
+
+
+def _addresses_left(node: Node, view: RedundancyView, available: Counter, now: float) -> str:
+    """Say how many addresses a survivor has for new devices, where it has the fewest."""
+    if not lives_on_own_share(node, view) or view.standing == DEMOTED.name:
+        return ""
+    rooms = node.subnets.room.ipv4(now) or node.subnets.room.ipv6(now)
+    if not rooms:
+        return ""
+    scarcest = min(rooms, key=available)
+    where = f" in {node.subnets.room.name_of(scarcest.scopes[0])}, and no fewer elsewhere" if rooms[1:] else ""
+    return f"{counted(available(scarcest), 'address is', 'addresses are')} left for new devices{where}."
+
+
+def _commands(node: Node, peer: ReplicaPeerView, view: RedundancyView, now: float) -> tuple[str, list[Remedy]]:
+    """Say which commands help if a peer cannot be brought back, and when they are safe."""
     retire = Remedy(commands.RETIRE, label(peer))
     if _has_partner_in_sync(view):
-        return f"The other servers go on. Start it again or, if it was replaced, run `{retire}`.", [retire]
-    absent = _absent_partners(view)
-    is_unconfirmed = view.unconfirmed_s > 0  # then no command is suggested, as in ``_remedy``
-    has_any_failed = any(partner.phase != STOPPED.name for partner in absent)
-    if len(absent) > 1 and has_any_failed and not is_unconfirmed:  # a takeover needs all of them declared down
-        remedies = [Remedy(commands.PEER_DOWN, label(x)) for x in absent if x.state != "down"]
-        lines = listed([f"`{each}`" for each in remedies])
-        return (
-            "Start one of the missing servers. If they are off and will stay off, run "
-            f"{lines}; their free addresses are then taken over after up to a lease time."
-        ), remedies
+        return f"If it was replaced, run `{retire}`.", [retire]
+    has_own_timer = not peer.is_partner and peer.ends_s is not None
+    if view.unconfirmed_s or has_own_timer:  # as in ``_remedy``
+        return "", []
+    # A takeover needs all missing partners declared down.
+    undeclared = [each for each in _absent_partners(view) if each.state != "down"] or [peer]
+    remedies = [Remedy(commands.PEER_DOWN, label(each)) for each in undeclared]
+    they, their = ("they are", "their") if remedies[1:] else ("it is", "its")
+    wait_s = node.inspect.forecast.of_free_addresses(now).wait_s
+    delay = f" within {at_most(wait_s)}" if wait_s else ""
+    text = f"Only if {they} off and will stay off, run {_lines(remedies)} to take {their} free addresses over{delay}."
     if peer.phase == STOPPED.name:
-        return (
-            f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `{peer_down}` takes over "
-            "the addresses that it has kept, and after a lease time those that it may renew. "
-            f"`{retire}` also removes it."
-        ), [peer_down, retire]
-    if view.standing == DEMOTED.name:
-        return (
-            "That partner has taken over without hearing this server, which prolongs no lease and serves no new "
-            f"client. Repair the link or, if the partner is off, run `{peer_down}`."
-        ), [peer_down]
-    if is_unconfirmed:
-        return "That server is off, or the link needs repair.", []
-    if view.has_resigned:  # back from a clean stop, and not synchronised since
-        return (
-            "This server renews only the leases from before its shutdown, and handed most free addresses over then. "
-            f"Start the partner, or run `{peer_down}` if it is off and will stay off."
-        ), [peer_down]
-    is_mesh_node_with_timer = not peer.is_partner and peer.ends_s is not None
-    if is_mesh_node_with_timer:
-        return "The mesh takes over by itself.", []
-    delay = f" within {at_most(takeover.wait_s)}" if takeover.wait_s else ""
-    has_timer = takeover.missing and not is_endless(takeover.timer_s)
-    until = f" for up to {at_most(takeover.latest_s)}" if has_timer else ""
-    return (
-        f"Its free addresses cannot be used{until}. "
-        f"If it is off and will stay off, `{peer_down}` takes them over{delay}."
-    ), [peer_down]
+        return f"{text} `{retire}` also removes it.", [*remedies, retire]
+    if peer.ends_s is not None:
+        text += f" The timer does that in {at_most(peer.ends_s)}."
+    return text, remedies
+
+
+def _lines(remedies: Sequence[Remedy]) -> str:
+    return listed([f"`{each}`" for each in remedies])
 
 
 def label(peer: ReplicaPeerView) -> str:

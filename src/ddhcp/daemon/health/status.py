@@ -3,41 +3,41 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from collections.abc import Callable
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ... import __version__, build
 from ...core import Node
-from ...core.views import PeerView, RedundancyView
+from ...core.views import PeerView
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.mesh_nodes import MeshNodes
 from ..cluster.reports import Complaint, LocalSetting
 from ..logs.recent import RecentEvents
 from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
-from .admission import Admission, admission
+from ..runtime.deferred import Deferred
+from .admission import admission
 from .config_status import config_findings, config_status, rotation_findings
-from .daemon_checks import DaemonState, daemon_findings
+from .daemon_checks import daemon_findings
 from .dashboards import other_dashboards
-from .device_service import device_service
 from .entries import entries
 from .failover_verdict import FailoverVerdict
 from .findings import FAILING
 from .islands import island_findings
 from .lacking_subnets import subnet_lack_findings
+from .last_check import LastCheck
 from .local_settings import Tokens, describe, setting_findings
 from .muted import known_while_muted
-from .occurrences import Finding, finding, worst_level
+from .occurrences import Finding, finding
 from .own_address import own_address_findings
 from .redundancy import redundancy_findings, redundancy_status
-from .rivals import blame_rivals, rival_findings, rivals_on_client_links
+from .rivals import blame_rivals, rival_findings
 from .sources import AlertSender, Daemon
-from .stop_safety import stop_safety
-from .subnet_redundancy import Judgement, SubnetRedundancy
+from .subnet_redundancy import SubnetRedundancy
 from .subnets import disagreements, subnet_findings
 from .unserved_clients import service_findings
+from .verdict import Survey, verdict
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -46,20 +46,6 @@ if TYPE_CHECKING:
 BINDINGS_PER_S = 4000  # a status is shared for a second per so many stored bindings, since DHCP waits while it is made
 SUBNETS_PER_S = 100  # likewise
 MAX_SHARED_S = 5
-
-
-@dataclass(slots=True)
-class _Survey:
-    """The findings, worst first, and the costly views behind them. The status uses the same, so that it agrees."""
-
-    found: list[Finding]
-    daemon: DaemonState
-    peers: list[PeerView]
-    redundancy: RedundancyView
-    judged: Collection[Judgement]
-    failover: FailoverVerdict
-    admitted: Admission
-    mesh: MeshNodes
 
 
 class Health:
@@ -76,17 +62,31 @@ class Health:
         self._shared: tuple[replies.Status, list[Finding]] | None = None
         self._shared_until = 0.0
         self._started_at = time.time()
+        self._last_check: LastCheck | None = None
         self.subnets = SubnetRedundancy(node, cluster)
         self.alerts: AlertSender | None = None
         self.tokens: Callable[[], Tokens] = dict  # of the HTTP server
         self.wiring: Callable[[], list[Finding]] = list  # examines this machine's interfaces
 
     @cached_property
-    def check(self) -> Check:
+    def _check(self) -> Check:
         """The ``check`` command, which is imported at its first use."""
         from .check import Check
 
         return Check(self._node, self._cluster.evidence, self.subnets, self._findings_for_check, self._clock)
+
+    def check(self, *, keeps_result: bool) -> Deferred[replies.Check]:
+        """Return the answer to ``check``. ``keeps_result``: the status shows the result until the next check."""
+        config = self._node.config  # an edit during the check outdates it too
+
+        def keep(answer: replies.Check) -> replies.Check:
+            now = self._clock()
+            last_check = LastCheck(answer, self._check.found, self._survey(now).found, config, now)
+            self._last_check = last_check if keeps_result else None
+            self.note_change()
+            return answer
+
+        return self._check.run().map(keep)
 
     def complaints(self) -> list[Complaint]:
         """Return this server's findings in the form that is sent to a peer that runs ``check``."""
@@ -135,17 +135,18 @@ class Health:
         """Discard the shared status, so that the operator sees the effect of a command."""
         self._shared = None
 
-    def _survey(self, now: float) -> _Survey:
+    def _survey(self, now: float) -> Survey:
         node = self._node
         inspect = node.inspect
         daemon = self._host.daemon_state()
         totals = inspect.totals()
         peers = inspect.peers(now)
         redundancy = inspect.redundancy(now)
+        available = node.subnets.supply.counter(now)
         has_partners = node.subnets.reach.has_partners
         found = list(daemon_findings(node, daemon, peers, redundancy, self._recent, now))
         found += rotation_findings(self._cluster.rotation)
-        found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
+        found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, available, now)
         found += subnet_lack_findings(self._host.shared_config.effective, daemon)
         found += [*disagreements(node, now), *setting_findings(node, self._cluster.evidence, now)]
         found += [*rival_findings(node, now), *own_address_findings(node, daemon.addresses)]
@@ -156,13 +157,13 @@ class Health:
         admitted = admission(node, judged)
         found += admitted.findings()
         found += service_findings(node, redundancy, now)
-        found += redundancy_findings(node, redundancy, now)
+        found += redundancy_findings(node, redundancy, available, now)
         mesh = MeshNodes(node, peers, self._cluster, now)
         found += island_findings(mesh)
         if totals.ipv6 is not None:
             from .status6 import ipv6_findings
 
-            found += ipv6_findings(node, redundancy, self._recent, now)
+            found += ipv6_findings(node, redundancy, available, self._recent, now)
         if self.alerts is not None:
             found += self.alerts.findings()
         found = blame_rivals(node, found, peers, node.service.rivals(now))
@@ -171,9 +172,9 @@ class Health:
         if inspect.is_muted or is_cut_off:
             found = known_while_muted(found)
         found.sort(key=lambda each: (each.level != FAILING, each.name == "no-peers"))  # that one follows its causes
-        return _Survey(found, daemon, peers, redundancy, judged, failover, admitted, mesh)
+        return Survey(found, daemon, peers, redundancy, available, judged, failover, admitted, mesh)
 
-    def _assemble(self, survey: _Survey, now: float) -> replies.Status:
+    def _assemble(self, survey: Survey, now: float) -> replies.Status:
         node = self._node
         inspect = node.inspect
         found, redundancy, failover, mesh = survey.found, survey.redundancy, survey.failover, survey.mesh
@@ -182,18 +183,17 @@ class Health:
         view = node.view()
         totals = inspect.totals()
         registry = inspect.registry(now)
-        rivals = rivals_on_client_links(node.service.rivals(now))
         usage = node.subnets.usage(now).values()
-        available = node.subnets.supply.counter(now)
+        available = survey.available
         ipv6 = None
         if totals.ipv6 is not None:
             from .status6 import ipv6_status
 
-            ipv6 = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, now)
+            ipv6 = ipv6_status(node, totals.ipv6, available, daemon.dhcp6.routes, now)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
-        level = worst_level(found)
-        is_ready = not (level == FAILING or totals.is_learning or totals.is_stopping)
+        last_check = self._last_check
+        checked = [] if last_check is None else last_check.findings(found, node.config)
         return {
             "version": __version__,
             "build": build(),
@@ -206,12 +206,8 @@ class Health:
             "client_address": inspect.client_address(inspect.address) or None,
             "simulated": daemon.is_simulated,
             "dashboards": other_dashboards(node, self._cluster.evidence, mesh, daemon.forwarded_dashboards, now),
-            "health": level,
-            "ready": is_ready,
-            "devices": device_service(node, found, redundancy, survey.judged, survey.admitted, rivals, now),
-            "failover": failover.as_json(
-                redundancy, node.config.replicas, is_ready=is_ready, is_closed=survey.admitted.is_closed
-            ),
+            **verdict(node, survey, checked, self._cluster.evidence, now),
+            "check": None if last_check is None else last_check.as_json(found, node.config, now),
             "attention": entries(found),
             "problems": [each.as_json() for each in found],
             "learning": totals.is_learning,
@@ -251,7 +247,6 @@ class Health:
             "mesh_node": redundancy.is_mesh_node,
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
             "subnet_redundancy": failover.counts(),
-            "stop": stop_safety(node, redundancy, survey.judged, self._cluster.evidence),
             "subnets_lacking_redundancy": failover.lacking,
             "registry": None
             if registry is None

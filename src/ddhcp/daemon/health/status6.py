@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from ...console.phrases import MAX_NAMED, listed
 from ...core import Node
 from ...core.inspection.prefix_pools import prefix_pool_faults
+from ...core.inspection.supply import Counter
 from ...core.views import RedundancyView, SlotTotals
 from ..logs.recent import RecentEvents
 from .occurrences import Finding, finding
@@ -21,9 +22,8 @@ if TYPE_CHECKING:
 IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reported
 
 
-def ipv6_status(node: Node, totals: SlotTotals, routes: int, now: float) -> replies.Status6:
+def ipv6_status(node: Node, totals: SlotTotals, available: Counter, routes: int, now: float) -> replies.Status6:
     """Return the status's "ipv6" object."""
-    available = node.subnets.supply.counter(now)
     addresses = node.subnets.ipv6.usage(now, of_prefixes=False)
     prefixes = node.subnets.ipv6.usage(now, of_prefixes=True)
     return {
@@ -42,9 +42,11 @@ def ipv6_status(node: Node, totals: SlotTotals, routes: int, now: float) -> repl
     }
 
 
-def ipv6_findings(node: Node, redundancy: RedundancyView, recent: RecentEvents, now: float) -> Iterator[Finding]:
+def ipv6_findings(
+    node: Node, redundancy: RedundancyView, available: Counter, recent: RecentEvents, now: float
+) -> Iterator[Finding]:
     """Report full or lost pools, unserved clients, and the relays and interfaces whose clients were ignored lately."""
-    yield from exhaustion(node, redundancy, now, ipv6=True)
+    yield from exhaustion(node, redundancy, available, now, ipv6=True)
     yield from service_findings(node, redundancy, now, ipv6=True)
     yield from (finding("prefix-pool-lost", text) for text in prefix_pool_faults(node.config.policy)[:MAX_NAMED])
     ignored = recent.since("dhcp6-client-ignored", time.time() - IGNORED_WITHIN_S)

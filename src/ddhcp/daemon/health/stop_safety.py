@@ -57,6 +57,8 @@ def _objections(node: Node, view: RedundancyView, served: Sequence[Judgement]) -
         yield f"There is no contact with {labels(missing)}."
     if behind := [peer for peer in view.peers if peer.state == "up" and peer.phase != NORMAL.name]:
         yield f"This server and {labels(behind)} are still recovering or synchronising leases."
+    if unready := [each.subnet.network for each in served if each.servers[0].is_settling]:
+        yield f"This server is still getting its share of {listed(unready)}."
     # In a mesh each node has its own clients, so no other node is ever proven to reach ours. An unproven server is
     # therefore enough, unless this server has partners and none of them is up.
     partners = [peer for peer in view.peers if peer.is_partner]

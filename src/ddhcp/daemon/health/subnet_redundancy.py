@@ -396,9 +396,7 @@ class SubnetRedundancy:
         is_up = {peer.address: peer.is_running if inspect.is_muted else peer.state == "up" for peer in known}
         partners = list(is_up)
         peers = inspect.peers(now)
-        # After a start, the core counts a stored partner as up until it has had the time to answer.
-        unheard = {peer.address for peer in peers if peer.state == "unheard"}
-        absent = {peer for peer in partners if not is_up[peer] or peer in unheard}
+        absent = {peer.address for peer in known if peer.is_awaited or not is_up[peer.address]}
         peers.sort(key=lambda peer: (not peer.name, peer.name, peer.address))
         others = [x.address for x in peers if x.state == "up" and not (x.address in is_up or self._is_silent(x, now))]
         return _Peers(

@@ -6,23 +6,27 @@ A *room* is a group of pools that serve the same clients, such as two subnets on
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
+from operator import attrgetter
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...console.phrases import MAX_NAMED, counted, listed
 from ...core import Node
 from ...core.inspection.room import Room
+from ...core.inspection.supply import Counter
 from ...core.pool import dotted
 from ...core.views import RedundancyView
 from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
+from .findings import FAILING, WARNING
 from .occurrences import Finding, finding
-from .redundancy import takeover_needs
+from .redundancy import how_to_get_withheld, lives_on_own_share
+from .remedies import Remedy
 from .waits import taken_wait_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
+FEW_LEFT = 10  # a pool is nearly full when one address in so many is left
 
 _RELAY_REMEDIES = {
     "relay-not-allowed": 'it is not configured. To admit it, add relays = ["{relay}"] to {subnet}',
@@ -32,6 +36,36 @@ _RELAY_REMEDIES = {
     "own-giaddr": "that address is this server's own. Stop relaying on that interface, or remove it from "
     "client-interfaces",
 }
+
+
+class _Stock(NamedTuple):
+    """Pools, and how many of their free addresses are ``left`` for this server's new clients."""
+
+    room: Room
+    left: int
+
+    @property
+    def withheld(self) -> int:
+        """The other free addresses, such as those of a missing partner."""
+        return self.room.free - self.left
+
+    @property
+    def level(self) -> str:
+        """The level "failing" if no address is left, "warning" if few are, else "ok".
+
+        Partners begin with equal shares. So a busy survivor warns when half of its share is gone: the other half must
+        last until an operator has acted, and through the wait after ``peer-down``.
+        """
+        if self.room.size and not self.left:
+            return FAILING
+        is_half_gone = 2 * self.left <= self.withheld and self.left <= self.room.used
+        is_short = is_half_gone or FEW_LEFT * self.left <= self.room.size
+        return WARNING if self.left and is_short else "ok"
+
+    def __str__(self) -> str:
+        if self.withheld:
+            return f"{self.left} left for this server, {self.withheld} withheld"
+        return f"{self.room.size - self.left} of {self.room.size} taken"
 
 
 def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet]:
@@ -64,12 +98,13 @@ def usage_fields(room: Room, available: int) -> replies.Usage:
         "free": room.free,
         "free_here": room.free_here,
         "available": available,
+        "level": _Stock(room, available).level,
     }
 
 
-def subnet_findings(node: Node, redundancy: RedundancyView, now: float) -> list[Finding]:
+def subnet_findings(node: Node, redundancy: RedundancyView, available: Counter, now: float) -> list[Finding]:
     """Report exhausted subnets, unserved interfaces and dropped relays."""
-    return [*exhaustion(node, redundancy, now), *_unserved(node), *_relays(node, now)]
+    return [*exhaustion(node, redundancy, available, now), *_unserved(node), *_relays(node, now)]
 
 
 def room_of(node: Node, now: float, *, ipv6: bool) -> list[Room]:
@@ -85,42 +120,48 @@ def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
 def shortage_remedy(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
     """Say what would free addresses in these full or nearly full pools."""
     subnets = {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
-    if text := taken_wait_text(redundancy, subnets):
-        return text
-    if missing := takeover_needs(redundancy):
-        return (
-            f"Expired leases that are shared with {listed(missing)} are reused only after contact or a takeover. If "
-            "that is not enough, enlarge the range or shorten the leases"
-        )
-    return "Enlarge the range or shorten the leases"
+    return taken_wait_text(redundancy, subnets) or "Enlarge the range or shorten the leases"
 
 
-def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Finding]:
+def exhaustion(
+    node: Node, redundancy: RedundancyView, available: Counter, now: float, *, ipv6: bool = False
+) -> Iterator[Finding]:
     """Report the subnets and prefix pools of one family that are full, or nearly so.
 
     The pools of one link are added up, since a client there can get an address from any of them.
     """
     one, several = ("address or prefix", "addresses or prefixes") if ipv6 else ("address", "addresses")
     rooms = room_of(node, now, ipv6=ipv6)
-    if full := [each for each in rooms if not each.free]:
+    count_left = available if lives_on_own_share(node, redundancy) else attrgetter("free")
+    stocks = [_Stock(room, count_left(room)) for room in rooms]
+    if full := [each for each in stocks if not each.left]:
+        networks, remedy, remedies = _cure(node, full, redundancy)
         yield finding(
             "pool-full",
-            f"No {one} is free in {_listed(node, full)}, so new clients there get none. "
-            f"{shortage_remedy(node, full, redundancy)}.",
-            is_failing=len(full) == len(rooms),
-            subjects=networks_of(node, full),
-            subnets=networks_of(node, full),
+            f"No {one} is free in {_listed(node, full)}, so new clients there get none. {remedy}.",
+            is_failing=not any(room.free for room in rooms),
+            subjects=networks,
+            subnets=networks,
+            remedies=remedies,
         )
-    if short := [each for each in rooms if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
-        text = f"Few {several} are free in {_listed(node, short)}. {shortage_remedy(node, short, redundancy)}."
-        yield finding("pool-nearly-full", text, subjects=networks_of(node, short), subnets=networks_of(node, short))
+    if short := [each for each in stocks if each.level == WARNING]:
+        networks, remedy, remedies = _cure(node, short, redundancy)
+        text = f"Few {several} are free in {_listed(node, short)}. {remedy}."
+        yield finding("pool-nearly-full", text, subjects=networks, subnets=networks, remedies=remedies)
 
 
-def _listed(node: Node, rooms: Sequence[Room]) -> str:
-    named = "; ".join(
-        f"{listed(networks_of(node, [x]))} ({x.size - x.free} of {x.size} taken)" for x in rooms[:MAX_NAMED]
-    )
-    more = sum(len(each.scopes) for each in rooms[MAX_NAMED:])
+def _cure(node: Node, stocks: Sequence[_Stock], redundancy: RedundancyView) -> tuple[list[str], str, list[Remedy]]:
+    """Return the networks of a shortage, what helps, and the commands that this text names."""
+    rooms = [each.room for each in stocks]
+    networks = networks_of(node, rooms)
+    if any(each.withheld for each in stocks):
+        return networks, *how_to_get_withheld(redundancy)
+    return networks, shortage_remedy(node, rooms, redundancy), []
+
+
+def _listed(node: Node, stocks: Sequence[_Stock]) -> str:
+    named = "; ".join(f"{listed(networks_of(node, [each.room]))} ({each})" for each in stocks[:MAX_NAMED])
+    more = sum(len(each.room.scopes) for each in stocks[MAX_NAMED:])
     return f"{named} and {counted(more, 'more subnet')}" if more else named
 
 

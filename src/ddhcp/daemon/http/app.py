@@ -103,21 +103,16 @@ async def _liveness(queries: Queries, request: Request) -> Response:
 async def _readiness(queries: Queries, request: Request) -> Response:
     """Answer ``/readyz``. It needs no token, so it has the catalogue's words, never those of an occurrence."""
     status = await queries.status()
+    checked = status["check"]["findings"] if status["check"] else []
     findings = [
         {"name": each["name"], "level": each["level"], "text": FINDINGS[each["name"]].cause}
-        for each in status["problems"]
+        for each in (*status["problems"], *checked)
+        if each["server"] is None
     ]
     failing = [finding for finding in findings if finding["level"] == "failing"]
     warnings = [finding for finding in findings if finding["level"] == "warning"]
-    if status["stopping"]:
-        state = "stopping"
-    elif status["learning"]:
-        state = "learning"
-    else:
-        state = status["health"]
-    is_ready = status["ready"]
-    answer = {"ready": is_ready, "state": state, "problems": failing} | ({"warnings": warnings} if warnings else {})
-    return _json(answer, 200 if is_ready else 503)
+    answer = {"ready": status["ready"], "state": status["state"], "problems": failing}
+    return _json(answer | ({"warnings": warnings} if warnings else {}), 200 if status["ready"] else 503)
 
 
 async def _redundancy(queries: Queries, request: Request) -> Response:

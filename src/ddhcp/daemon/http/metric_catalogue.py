@@ -35,7 +35,9 @@ SERVER: Final = (
         ("subnet",),
         "dynamic addresses in use on all servers; aggregate with `max`, not `sum`",
     ),
-    MetricType("ddhcp_subnet_free_addresses", ("subnet",), "free dynamic addresses on all servers"),
+    MetricType(
+        "ddhcp_subnet_free_addresses", ("subnet",), "free dynamic addresses, without those that an outage withholds"
+    ),
     MetricType("ddhcp_pool_block_size", (), "addresses per block"),
     MetricType("ddhcp_pool_blocks", ("state",), "blocks by [state](../explanation/protocol.md#block-states)"),
     MetricType("ddhcp_leases", ("state",), "addresses in this server's blocks: `leased`, `offered`, `free`"),
@@ -154,7 +156,7 @@ DHCP6: Final = (
         "dynamic addresses of a subnet (`pool` is `addresses`), or prefixes in one of its prefix pools",
     ),
     MetricType("ddhcp_dhcp6_pool_used", ("subnet", "pool"), "addresses or prefixes in use on all servers"),
-    MetricType("ddhcp_dhcp6_pool_free", ("subnet", "pool"), "free addresses or prefixes on all servers"),
+    MetricType("ddhcp_dhcp6_pool_free", ("subnet", "pool"), "free addresses or prefixes, without withheld ones"),
     MetricType("ddhcp_dhcp6_leases", ("state",), "this server's addresses and prefixes: `leased`, `offered`, `free`"),
     MetricType("ddhcp_dhcp6_clients_waiting", (), "IAs waiting for a free address or prefix"),
     MetricType(

@@ -145,7 +145,7 @@ def _pool(status: Measured) -> _Values:
     subnets = status.get("subnets", ())
     yield "ddhcp_subnet_addresses", {(row["network"],): row["size"] for row in subnets}
     yield "ddhcp_subnet_used_addresses", {(row["network"],): row["used"] for row in subnets}
-    yield "ddhcp_subnet_free_addresses", {(row["network"],): row["free"] for row in subnets}
+    yield "ddhcp_subnet_free_addresses", {(row["network"],): row["available"] for row in subnets}
     yield "ddhcp_pool_block_size", status["pool"]["block_size"]
     blocks = cast("Mapping[str, int]", status["blocks"])
     yield "ddhcp_pool_blocks", {(state,): count for state, count in blocks.items()}
@@ -185,7 +185,7 @@ def _ipv6(status: Measured, ipv6: replies.Status6) -> _Values:
         pools.update({(subnet["network"], pool["prefix"]): pool for pool in subnet["prefix_pools"]})
     yield "ddhcp_dhcp6_pool_size", {labels: usage["size"] for labels, usage in pools.items()}
     yield "ddhcp_dhcp6_pool_used", {labels: usage["used"] for labels, usage in pools.items()}
-    yield "ddhcp_dhcp6_pool_free", {labels: usage["free"] for labels, usage in pools.items()}
+    yield "ddhcp_dhcp6_pool_free", {labels: usage["available"] for labels, usage in pools.items()}
     yield "ddhcp_dhcp6_leases", {(state,): ipv6["leases"][state] for state in ("leased", "offered", "free")}
     yield "ddhcp_dhcp6_clients_waiting", ipv6["leases"]["waiting"]
     yield "ddhcp_dhcp6_leases_stored", status["redundancy"]["leases6"]

@@ -39,8 +39,7 @@ const Missing = () => html`<${Head} title="No such page" note="Choose one from t
 
 function Health({ data, error }) {
   if (error) return html`<span class="pill" data-level="failing">offline</span>`;
-  if (data?.stopping || data?.learning) return html`<${Pill} level="warning">${data.stopping ? "stopping" : "learning"}<//>`;
-  return data && html`<${Pill} level=${data.health}>${data.health === "ok" ? "healthy" : data.health}<//>`;
+  return data && html`<${Pill} level=${data.state === data.health ? data.health : "warning"}>${data.state === "ok" ? "healthy" : data.state}<//>`;
 }
 
 // The links carry no token: each server asks for its own.

@@ -7,8 +7,6 @@ import { useMayChange } from "./session.js";
 import { html, shared, useLayoutEffect, useRef } from "./view.js";
 
 const NOTICE_MS = 8000;
-const WARNING_PERCENT = 80;
-const CRITICAL_PERCENT = 95;
 
 // The head of a page. `tabs`: [page, title] of the pages beside it. The children are its main actions.
 export function Head({ title, note, tabs, children }) {
@@ -70,17 +68,16 @@ export const Prose = ({ text }) => plain(text).split("`").map((part, at) => (at 
 export const Facts = ({ rows }) => html`
   <dl class="facts">${rows.map(([name, value]) => value && html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 
-export const percentUsed = ({ free, size }) => (size ? (100 * (size - free)) / size : 0);
-export const isNearlyFull = (usage) => percentUsed(usage) >= WARNING_PERCENT;
+// Withheld addresses are left out, so the bar is full when this server has no address left.
+export const percentUsed = ({ free, size, available }) => (available ? (100 * (size - free)) / (size - free + available) : 100);
 
 export function Usage({ of, name }) {
   if (!of.size) return html`<p class="usage quiet small">No dynamic addresses, ${count(of.reservations ?? 0)} reserved</p>`;
   const percent = percentUsed(of);
-  const level = percent >= CRITICAL_PERCENT ? "failing" : isNearlyFull(of) ? "warning" : "ok";
   const size = of.size >= 1e12 ? of.size.toExponential(0) : count(of.size);
   return html`
     <div class="usage">
-      <div class="meter" role="meter" aria-label=${`Use of ${name}`} aria-valuenow=${Math.floor(percent)} data-level=${level}>
+      <div class="meter" role="meter" aria-label=${`Use of ${name}`} aria-valuenow=${Math.floor(percent)} data-level=${of.level}>
         <div style=${{ width: `${Math.ceil(percent)}%` }} />
       </div>
       <p class="quiet small">${count(of.used)} of ${size} used${of.reservations > 0 && `, plus ${count(of.reservations)} reserved`}</p>

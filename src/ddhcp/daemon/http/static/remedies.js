@@ -57,13 +57,15 @@ const COMMANDS = {
   }),
 };
 
-// The link for each `DashboardPage` of daemon/health/findings.py.
+// [link, text] for each `DashboardPage` of daemon/health/findings.py.
 const PAGES = {
-  changes: href("changes"),
-  reservations: href("devices", "", { show: "reserved" }),
-  servers: href("servers"),
-  settings: href("settings"),
-  subnets: href("subnets"),
+  "add-server": [href("servers"), "Add a server"],
+  changes: [href("changes"), "Open the changes"],
+  refused: [href("devices", "", { show: "refused" }), "Devices that got no address"],
+  reservations: [href("devices", "", { show: "reserved" }), "Open the reservations"],
+  servers: [href("servers"), "Open the servers"],
+  settings: [href("settings"), "Open the settings"],
+  subnets: [href("subnets"), "Open the subnets"],
 };
 
 export function Remedy({ command, node, values, isSmall }) {
@@ -89,7 +91,7 @@ export function Problem({ problem: { level, heading, text, remedies, subnets, da
       <div class="tools">
         ${remedies.map((remedy) => html`<${Remedy} ...${remedy} />`)}
         ${named.map((network) => html`<a class="button" href=${href("subnets", network)}>Open ${network}</a>`)}
-        ${page && html`<a class="button" href=${PAGES[page]}>Open the ${page}</a>`}
+        ${page && html`<a class="button" href=${PAGES[page][0]}>${PAGES[page][1]}</a>`}
       </div>
     </li>`;
 }

@@ -3,7 +3,7 @@
 
 import { get } from "../api.js";
 import { partnersOf, poll } from "../data.js";
-import { count, duration, nodeName, plural, serverState } from "../format.js";
+import { count, duration, nodeName, plain, plural } from "../format.js";
 import { leaseCounts } from "../pages/servers.js";
 import { Panel } from "../parts.js";
 import { href } from "../route.js";
@@ -25,11 +25,11 @@ const EMPTY = "New devices will appear here, servers that are lost or back, and 
 const watched = shared(emptyScene(Date.now() / 1000)); // outlasts a visit to another page
 
 function serversOf(data) {
-  const own = { name: data.name, address: data.address, client_address: data.client_address, state: "this node", phase: "this server" };
+  const own = { name: data.name, address: data.address, client_address: data.client_address, state: "this node", phase: "this server", heard: true };
   const others = partnersOf(data).map((peer) => ({
     ...peer,
     state: peer.state === "up" ? "heard" : "missing",
-    phase: serverState(peer.phase),
+    phase: plain(peer.condition),
     dashboard: data.dashboards.find(({ name }) => name === (peer.name ?? peer.address))?.url,
   }));
   return [own, ...others].sort((a, b) => nodeName(a).localeCompare(nodeName(b)));
@@ -42,7 +42,7 @@ function onLeases({ data }) {
 function Totals({ data, servers }) {
   const [leases4, leases6] = leaseCounts(data);
   const leases = leases4 + leases6;
-  const heard = servers.filter((server) => !isMissing(server));
+  const heard = servers.filter((server) => server.heard);
   const hasAll = data.peers.known < servers.length && data.peers.known <= data.replicas;
   return html`
     ${servers.length > 1 && html`<li id="server-total"><strong>${heard.length} of ${servers.length}</strong> servers heard</li>`}

@@ -81,7 +81,9 @@ export function withLeases(scene, leases, isPartial, now) {
     }
     const event = { key: `${id} ${now}`, name: device.name, maker: device.maker, address: device.address, to: device.node, time: now - (lease.there_s ?? 0) };
     if (before?.heardAt && before.node.address !== device.node.address) {
-      device.move = { ...event, kind: "moved", from: before.node, isKept: before.address === device.address, noticedAt: now };
+      // A node may date the arrival too early, but this page has seen the device elsewhere since.
+      const time = event.time < before.heardAt ? device.heardAt : event.time;
+      device.move = { ...event, time, kind: "moved", from: before.node, isKept: before.address === device.address, noticedAt: now };
       events.push(device.move);
     }
     const isNew = !before && lease.there_s !== null && event.time > scene.since;

@@ -20,34 +20,30 @@ const SILENT = {
   failover: { headline: "Unknown", text: "This page cannot tell whether another server serves the devices." },
 };
 
-const check = shared({}); // {isRunning, answer, at, further: the findings that the status lacked, basis}
+const checking = shared({}); // {isRunning, isRepeated: this tab has asked for a check, and keeps its findings fresh}
 
-// What a check's findings depend on, as far as the status shows it.
-const basisOf = ({ config, problems }) => JSON.stringify([config.version, problems.map(({ name }) => name)]);
-
-// `kept`: what stays on the page meanwhile.
-async function runCheck(kept = {}) {
-  if (check.get().isRunning) return;
-  check.set({ ...kept, isRunning: true });
+async function runCheck() {
+  if (checking.get().isRunning) return;
+  checking.set({ isRunning: true });
+  let isRepeated = false;
   try {
-    const { config } = await get("status"); // an edit during the check outdates it too
-    const answer = await send({ method: "POST", path: "check" });
-    const data = await get("status");
-    const isInStatus = ({ name, server }) => !server && data.problems.some((problem) => problem.name === name);
-    const further = answer.findings.filter((finding) => !isInStatus(finding));
-    status.set({ data, at: Date.now() / 1000 });
-    check.set({ answer, at: Date.now() / 1000, further, basis: basisOf({ ...data, config }) });
+    await send({ method: "POST", path: "check" });
+    status.set({ data: await get("status"), at: Date.now() / 1000 });
     refresh(true);
-  } catch (error) {
-    check.set({});
-    throw error;
+    isRepeated = true;
+  } finally {
+    checking.set({ isRepeated });
   }
 }
 
-function CheckResult({ answer: { servers, subnets, findings }, at }) {
+function CheckResult({ check: { servers, subnets, findings, time, outdated }, problems }) {
   const names = servers.map(({ name, state }) => plain(name) + (state === "checked" ? "" : ` (${state})`));
-  const result = findings.length ? plural(findings.length, "finding") : "nothing found";
-  return html`<p id="check-result">Checked ${plural(subnets.length, "subnet")} on ${shortList(names)} at ${dateAndTime(at)}: ${result}.</p>`;
+  const nothing = problems.length ? "nothing further found" : "nothing found";
+  const result = findings.length ? plural(findings.length, "finding") : nothing;
+  const text = outdated
+    ? `The check of ${dateAndTime(time)} is outdated.${findings.length ? " It had found:" : ""}`
+    : `Checked ${plural(subnets, "subnet")} on ${shortList(names)} at ${dateAndTime(time)}: ${result}.`;
+  return html`<p id="check-result">${text}</p>`;
 }
 
 const ProblemList = ({ id, problems, networks }) => problems.length > 0 && html`
@@ -101,17 +97,15 @@ function ThisServer({ data, title, children }) {
 
 export function Overview() {
   const current = status.use();
-  const { isRunning, answer, at, further = [], basis } = check.use();
+  const { isRunning, isRepeated } = checking.use();
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
-  const { devices = { text: "…" }, failover = {}, stop } = current.error ? SILENT : current.data ?? {};
+  const { devices = { text: "…" }, failover = {}, stop, check } = current.error ? SILENT : current.data ?? {};
   const problems = (!current.error && current.data?.attention) || [];
-  const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
-  const findings = isOutdated || current.error ? [] : further;
+  const findings = check?.findings ?? [];
   useEffect(() => {
-    if (isOutdated) runCheck().catch(console.warn);
-    else if (further.length && Date.now() / 1000 > at + RECHECK_S) runCheck(check.get()).catch(console.warn);
+    if (isRepeated && findings.length > 0 && (check.outdated || check.age_s > RECHECK_S)) runCheck().catch(console.warn);
   }, [current]);
   const isMesh = isInMesh(current.data) && current.data.mesh !== null; // null until a second node is known
   const Top = isMesh ? Glance : (current.data && Partners) ?? Summary;
@@ -129,7 +123,7 @@ export function Overview() {
     <${Top} data=${current.data} isOffline=${Boolean(current.error)} level=${devices.level}
       verdict=${[service, foldsRedundancy ? replication : redundancy]}>
       <${ProblemList} id="problems" problems=${problems} networks=${networks} />
-      <div role="status">${answer && !current.error && html`<${CheckResult} answer=${answer} at=${at} />`}</div>
+      <div role="status">${check && html`<${CheckResult} check=${check} problems=${problems} />`}</div>
       <${ProblemList} id="findings" problems=${findings} networks=${networks} />
     <//>
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>

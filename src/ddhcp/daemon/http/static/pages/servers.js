@@ -29,8 +29,9 @@ function ThisServer({ name, address, client_address: onLink, version, uptime_s: 
 }
 
 // `failover` is missing for a peer that shares no leases with this server. Its names and texts are the daemon's.
-function Peer({ peer, failover, isStoreFailing }) {
-  const { state, phase, meaning, command, remedy, ends_s: ends, at_end: atEnd } = failover ?? peer;
+function Peer({ peer, failover }) {
+  const { meaning, command, remedy, ends_s: ends, at_end: atEnd } = failover ?? {};
+  const condition = failover?.condition ?? serverState(peer.state);
   const facts = [
     peer.software || peer.kind,
     failover?.client_address ?? peer.reached_at,
@@ -42,7 +43,7 @@ function Peer({ peer, failover, isStoreFailing }) {
   return html`
     <li class="head">
       <div>
-        <p><strong>${nodeName(peer)}</strong> <${Pill} level=${state === "up" && !command && !ends ? "ok" : "warning"}>${serverState(phase ?? state)}<//></p>
+        <p><strong>${nodeName(peer)}</strong> <${Pill} level=${condition === "up" ? "ok" : "warning"}>${plain(condition)}<//></p>
         ${meaning && html`<p><${Prose} text=${meaning} /> ${ends > 0 && `${atEnd} in ${duration(ends)}.`}</p>`}
         ${command && !(mayChange && remedy) && html`<p>Command: <code>${plain(command)}</code></p>`}
         <p class="quiet small">${plain(facts.filter(Boolean).join(" · "))}</p>
@@ -50,7 +51,7 @@ function Peer({ peer, failover, isStoreFailing }) {
       <div class="tools">
         ${peer.dashboard && html`<a class="button" href=${peer.dashboard} rel="noreferrer">Dashboard of ${nodeName(peer)}</a>`}
         ${remedy && html`<${Remedy} ...${remedy} />`}
-        ${failover && state !== "up" && !isStoreFailing && html`<${Remedy} command="retire" node=${peer.name || peer.address} />`}
+        ${failover?.can_retire && html`<${Remedy} command="retire" node=${peer.name || peer.address} />`}
       </div>
     </li>`;
 }
@@ -79,7 +80,7 @@ function ServerList({ data }) {
     <${Panel}>
       <ul id="servers" class="entries">
         <${ThisServer} ...${data} />
-        ${shown.map((peer) => html`<${Peer} key=${peer.address} peer=${peer} failover=${failover.get(peer.address)} isStoreFailing=${Boolean(data.store_error)} />`)}
+        ${shown.map((peer) => html`<${Peer} key=${peer.address} peer=${peer} failover=${failover.get(peer.address)} />`)}
       </ul>
       <${Loading} ...${loaded} />
       ${!data.mesh && loaded.data?.left_out > 0 && html`<${Empty}>${count(loaded.data.left_out)} more are not shown.<//>`}

@@ -3,7 +3,7 @@
 import { useData } from "../data.js";
 import { count, duration, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, removeEntry } from "../forms.js";
-import { Action, Empty, Facts, Head, isNearlyFull, Loading, Panel, percentUsed, Pill, Prose, Usage } from "../parts.js";
+import { Action, Empty, Facts, Head, Loading, Panel, percentUsed, Pill, Prose, Usage } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useState } from "../view.js";
 
@@ -35,7 +35,7 @@ const folded = (text) => text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCa
 
 export function byUrgency(subnets) {
   const rank = ({ redundancy }) => Math.min(2, Object.keys(REDUNDANCY).indexOf(redundancy.state));
-  const fullness = (subnet) => (isNearlyFull(subnet) ? percentUsed(subnet) : 0);
+  const fullness = (subnet) => (subnet.level === "ok" ? 0 : percentUsed(subnet));
   return subnets.toSorted((a, b) => rank(a) - rank(b) || fullness(b) - fullness(a));
 }
 
