@@ -14,6 +14,7 @@ from ddhcp.ctl.connection import ask
 from ddhcp.testbed import layout
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
+from support import releases
 from support.machine import run
 from support.testbed.mesh import GRANTED, Mesh
 from support.testbed.sites import Sites
@@ -126,3 +127,36 @@ def test_a_site_with_its_own_subnet_serves_after_a_restart_and_while_cut_off(
     assert len(addresses) == 3
     assert all(str(address).startswith("10.0.1.") for address in addresses), addresses
     assert second.lease_s == days_s
+
+
+@pytest.mark.repetition
+def test_sites_of_the_latest_release_are_upgraded_in_turn(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+    released = {"PYTHONPATH": str(releases.extract(releases.LATEST, tmp_path))}
+    sites = Sites(make_mesh(len(SITES)), tmp_path, "10.9", members=(0,))
+    mesh = sites.mesh
+    held: dict[int, str] = {}
+
+    def check_service() -> None:
+        """A new client comes to each site, and all clients renew at each site."""
+        mesh.wait_for_blocks(PATIENCE_S)
+        for realm in SITES:
+            client = mesh.join(realm, UDHCPC)
+            held[client] = mesh.wait_for_lease(client, PATIENCE_S)
+        for realm in SITES:
+            for client, address in held.items():
+                seen = len(mesh.clients.events(client))
+                mesh.clients.roam(client, realm)
+                mesh.clients.renew(client)
+                assert mesh.wait_for_event(client, GRANTED, PATIENCE_S, since=seen).address == address
+        assert len(set(held.values())) == len(held)
+        assert not set(mesh.nodes[0].blocks()) & set(mesh.nodes[1].blocks())
+
+    sites.start_member(0)
+    for realm in SITES:
+        sites.start_node(realm, environment=released)
+    check_service()
+    for realm in SITES:
+        mesh.nodes[realm].stop()
+        sites.start_node(realm)
+        check_service()
+    assert not any("Traceback" in node.read_log() for node in mesh.nodes.values())

@@ -7,7 +7,7 @@ main namespace routes between them. A site is named by its *realm*, the number o
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from ddhcp.testbed import layout
@@ -72,9 +72,8 @@ class Sites:
                 stdout=log, stderr=log, preexec_fn=enter_realm(self.mesh.network.require_realm(realm)),
             )  # fmt: skip
 
-    def start_node(self, realm: int, *arguments: str) -> None:
+    def start_node(self, realm: int, *arguments: str, environment: Mapping[str, str] | None = None) -> None:
         """Start a node that claims its blocks in etcd."""
         registry_flags = [word for member in self._member_realms for word in ("--registry", self.url(member, 2379))]
-        self.mesh.start(
-            realm, "-c", layout.CLIENT_INTERFACE, "--key-file", str(self.place / "key"), *registry_flags, *arguments
-        )
+        flags = ("-c", layout.CLIENT_INTERFACE, "--key-file", str(self.place / "key"), *registry_flags, *arguments)
+        self.mesh.start(realm, *flags, environment=environment)
