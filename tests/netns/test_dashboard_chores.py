@@ -18,6 +18,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
 from ddhcp.core import dotted
+from ddhcp.daemon.shared_config.records import edit_version_in
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.testbed.dhcpclient import DhcpClient
@@ -593,7 +594,7 @@ def test_concurrent_edits_are_resolved_and_a_dead_partner_is_declared_down_and_r
     go(page, "settings")
     change(page, "Edit settings", {"options": {"dns-servers": "9.9.9.9"}, "person": "Ann"})
     seen = get(SECOND_PAIR[0], token, "config/entries")["version"]
-    wait_until(lambda: time.time() > seen + 1, TIMEOUT_S, "a later second, whose edit wins")
+    wait_until(lambda: time.time() > edit_version_in(seen) + 1, TIMEOUT_S, "a later second, whose edit wins")
     garage.run("ddhcpctl config set dns-servers=1.1.1.1; nft delete table inet partition")
     wait_for_contact(SECOND_PAIR, token)
     go(page, "")

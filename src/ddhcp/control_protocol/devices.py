@@ -229,8 +229,11 @@ class Devices:
         self._by_address: dict[str, Device] = {}
         self._by_called: dict[str | None, Device] = {}  # by the name by which its reservation knows it
         self._add_leases(leases)
+        # The names that devices had when they were reserved. Where there is a label, the field repeats that.
+        remembered = {row["mac"]: row.get("device_name") for row in reservations["shared"] if not row.get("label")}
         for host in reservations["hosts"]:  # those in force on this node
-            self._add_host(host)
+            name = remembered.get(host["macs"][0]) if host["macs"] and not host["hostname"] else None
+            self._add_host(host | {"hostname": name} if name else host)
         for host in reservations["shared"]:
             if host["why_not"]:  # this node ignores the reservation, so "hosts" does not list it
                 rows = _host_rows(host | {"hostname": host["name"]}, host["mac"], None)

@@ -14,13 +14,14 @@ from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Interface, ip_address, ip_network
 from typing import Final, NamedTuple
 
+from ..console.durations import duration
 from ..core import Node, NodeConfig
 from ..core.address_set import AddressSet
 from ..core.clients.subnets.network_options import replaced_options
 from ..core.events import ClientLink, ClientLink6, ClientLink6Up, ClientLinkUp
 from ..core.inspection.prefix_pools import prefix_pool_faults
 from ..core.inspection.reach import SubnetReach, Told
-from ..core.policy import Policy
+from ..core.policy import Network
 from ..dhcp import option_name
 from ..settings import Entry, Settings, dhcp, schema
 from ..settings.config_warnings import config_warnings
@@ -238,17 +239,37 @@ def _added_warnings(before: _Version, after: _Version, servers: Servers) -> list
     """Return the warnings that only ``after`` has."""
     new_lines = _warning_lines(after, servers)
     old_lines = set(_warning_lines(before, servers)) if new_lines else set()
-    opened = _opened_subnets(before.effective.config.policy, after.effective.config.policy)
-    return [*opened, *(line for line in new_lines if line not in old_lines)]
+    return [
+        *_shorter_history(before.effective.settings, after.effective.settings),
+        *_opened_networks(before.effective.config, after.effective.config),
+        *(line for line in new_lines if line not in old_lines),
+    ]
 
 
-def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
-    """Warn if a subnet stops being reservations-only without having a range, so that all its addresses get leased."""
-    closed = {each.network for each in before.subnets if not each.is_dynamic}
-    for subnet in after.subnets:
-        is_opened = subnet.is_dynamic and subnet.network in closed
-        if is_opened and not subnet.ranges and not any(each.first in subnet.network for each in after.ranges):
-            yield f"subnet {subnet.network}: all its addresses will be leased, also those of static hosts; set ranges"
+def _shorter_history(before: Settings, after: Settings) -> Iterator[str]:
+    period_s = after[schema.HISTORY]
+    if period_s < before[schema.HISTORY]:
+        what = f"lease history older than {duration(period_s)}" if period_s else "the whole lease history"
+        yield f"{schema.HISTORY.key}: {what} is deleted for good"
+
+
+def _opened_networks(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
+    """Warn if a network loses its last range, or stops being reservations-only without having one."""
+    was_whole = _leases_all_addresses(before)
+    for network, is_whole in _leases_all_addresses(after).items():
+        if is_whole and not was_whole.get(network, True):
+            yield f"subnet {network}: all its addresses will be leased, also those of static hosts; set ranges"
+
+
+def _leases_all_addresses(config: NodeConfig) -> dict[Network, bool]:
+    """Return for each served IPv4 network whether no range limits its leases."""
+    policy = config.policy
+    ranges = AddressSet([(each.first, each.last) for each in policy.ranges])
+    home = {Network(config.pool.prefix, config.pool.prefix_len): not policy.ranges} if policy.serves_prefix else {}
+    return home | {
+        each.network: each.is_dynamic and not each.ranges and not ranges.overlaps(*each.network.span)
+        for each in policy.subnets
+    }
 
 
 def _warning_lines(version: _Version, servers: Servers) -> list[str]:

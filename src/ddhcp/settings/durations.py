@@ -7,6 +7,7 @@ from ..core.policy import INFINITE_LEASE_S
 from .value_types import BadValue, excerpt
 
 _INFINITE_WORDS = ("infinite", "infinity", "forever", "never", "unlimited")
+_DAY_S = 86400
 
 
 class Seconds:
@@ -42,6 +43,13 @@ class Seconds:
     def describe(self) -> str:
         """Describe the setting's accepted values for the documentation."""
         return f'{self.low} to {self.high} seconds, or text such as "5m"'
+
+
+def require_unit(value: object) -> None:
+    """Raise :class:`BadValue` for a bare number where days are usual, unless it is 0 or at least a day in seconds."""
+    text = str(value).strip()
+    if text.isdecimal() and 0 < float(text) < _DAY_S:
+        raise BadValue(f"{text} has no unit; write {text}d for days, or {text}s for seconds")
 
 
 class LeaseTime(Seconds):

@@ -15,6 +15,7 @@ from ..ctl import join_token
 from ..daemon.cli import Parser, argument_type
 from ..settings import dhcp, names, schema
 from ..settings.addresses import ADDRESS, RANGE, THIS_SERVER_WORD
+from ..settings.durations import require_unit
 from ..settings.joining import MESH_VALUES
 from ..settings.value_types import INTERFACE
 from .chore_arguments import add_chores
@@ -219,6 +220,10 @@ def _lease_time(text: str) -> str:
 def retention(text: str) -> str:
     """Check for how long the lease history is to be kept."""
     argument_type(schema.HISTORY.kind)(text)
+    try:
+        require_unit(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
     return text
 
 

@@ -111,8 +111,6 @@ def _read_history(answer: str) -> str:
     """Parse the answer to how long the lease history is kept. "" switches the history off."""
     if answer.lower() in ("", "n", "no", "off"):
         return ""
-    if answer.isdigit() and answer != "0":  # the setting would read seconds
-        raise ValueError(f"Add a unit, such as {answer}d for days.")
     return USUAL_HISTORY if answer.lower() in ("y", "yes") else retention(answer)
 
 

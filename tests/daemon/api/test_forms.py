@@ -74,7 +74,7 @@ def test_only_the_given_fields_and_options_change(cluster):
     assert [entry["values"] for entry in listed(cluster, "class")] == [
         {
             "name": "cameras",
-            "vendor-class": '"Acme, Inc."',
+            "vendor-class": "Acme, Inc.",
             "sends": {"client-architecture": "7, 9"},
             "options": {"routers": '""', "ntp-servers": "10.0.0.5"},
         }
@@ -101,12 +101,20 @@ def test_an_added_class_goes_last_and_a_renamed_one_stays(cluster):
         ({"form": "subnet", "values": {"network": "10.9.0.0/24", "ranges": "10.9.0.1-x"}}, "^ranges: "),
         ({"form": "subnet", "values": {"network": "10.9.0.0/24", "interface": "eth0"}}, "not a shared setting"),
         ({"form": "subnet", "key": "subnet 10.9.0.0/24", "values": {"name": "x"}}, "may have been removed"),
-        ({"form": "class", "values": {"name": '["x'}}, "^name: .*TOML"),
+        ({"form": "class", "values": {"name": "x", "user-class": '["x'}}, "^user-class: .*TOML"),
         ({"form": "class", "values": {"name": "x", "user-class": "[1979-05-27]"}}, "^user-class: .*date"),
         ({"form": "class", "values": {"name": "x", "options": {"routers": "x"}}}, "^options.routers: "),
         ({"form": "class", "values": {"name": 7}}, "must be text"),
         ({"form": "class", "key": "subnet 10.0.0.0/20", "remove": True}, "must begin with"),
-        ({"form": "reservation", "values": {"mac": "02:00:00:00:00:07", "address": "10.0.0.9"}}, "10.0.0.9"),
+        ({"form": "reservation", "values": {"mac": "02:00:00:00:00:07", "address": "10.0.0.9"}}, "^address: 10.0.0.9"),
+        ({"form": "reservation", "values": {"mac": MAC, "address": "10.0.0.8"}}, "^mac: .* has a reservation already"),
+        ({"form": "reservation", "values": {"mac": "02:00:00:00:00:07", "hostname": "a b"}}, "^hostname: "),
+        ({"form": "subnet", "values": {"network": "10.9.0.0/24", "ranges": "10.9.0.9-10.9.0.1"}}, "^ranges: "),
+        ({"form": "subnet", "values": {"network": "10.9.0.0/24", "ranges": "10.8.0.1-10.8.0.9"}}, "^ranges: "),
+        ({"form": "subnet", "values": {"network": "10.0.4.0/24"}}, "^network: .*overlaps"),
+        ({"form": "subnet", "values": {"network": "10.0.0.0/16"}}, "^network: .*overlaps"),
+        ({"form": "subnet", "values": {"network": "10.9.0.0/24", "only": "nobody"}}, "^only: "),
+        ({"form": "global", "values": {"store.history": "7"}}, "^store.history: 7 has no unit; write 7d"),
         ({"form": "global", "values": {"dhcp.lease-time": "soon"}}, "^dhcp.lease-time: "),
         ({"form": "hooks"}, "must be one of"),
     ],
@@ -116,6 +124,32 @@ def test_bad_input_names_its_field_and_changes_nothing(cluster, request_, messag
     with pytest.raises(RequestError, match=message):
         cluster.run(0, "set-entry", **request_)
     assert cluster.run(0, "config-show")["version"] == version
+
+
+@pytest.mark.parametrize(
+    ("values", "stored"),
+    [
+        ({"vendor-class": "Cisco Systems, Inc. IP Phone"}, 'vendor-class = "Cisco Systems, Inc. IP Phone"'),
+        ({"user-class": '["a", "b"]'}, 'user-class = ["a", "b"]'),
+        ({"sends": {"hostname": "a, b"}}, 'hostname = "a, b"'),
+        ({"sends": {"client-architecture": "7, 9"}}, "client-architecture = [7, 9]"),
+        ({"name": "[IoT] Plug"}, 'name = "[IoT] Plug"'),
+        ({"name": '"Big" TV'}, r'name = "\"Big\" TV"'),
+        ({"name": '"Big"'}, r'name = "\"Big\""'),
+    ],
+)
+def test_text_is_stored_reviewed_and_shown_as_it_was_typed(cluster, values, stored):
+    answer = cluster.run(0, "set-entry", form="class", values={"name": "x", "mac-prefix": "02:00", **values})
+    assert stored in cluster.run(0, "config-show")["toml"]
+    assert values.items() <= listed(cluster, "class")[0]["values"].items()
+    (typed,) = values.get("sends", values).values()
+    assert typed in [field["after"] for field in answer["changes"][0]["fields"]]
+
+
+def test_a_renamed_class_frees_its_name(cluster):
+    cluster.run(0, "set-entry", form="class", values={"name": "room #2", "user-class": "a"})
+    cluster.run(0, "set-entry", form="class", key="class room #2", values={"name": "room"})
+    assert [entry["key"] for entry in listed(cluster, "class")] == ["class room"]
 
 
 def test_a_new_setting_appears_in_its_form(monkeypatch):

@@ -124,3 +124,13 @@ def test_a_dhcpv6_client_is_listed_only_if_it_gets_neither_address_nor_prefix(li
     lived_in.servers[0].ask("set-entry", form="reservation", values=values)
     lived_in.pass_time(15)
     assert client.boot() == [values["address"]]
+
+
+@pytest.mark.slow
+def test_a_refused_device_keeps_its_name_when_a_form_reserves_it(lived_in):
+    server = lived_in.servers[0]
+    edit(lived_in, GUEST_RANGE, "reservations-only = true")
+    assert lived_in.residents.boot(VISITOR, attempts=1) is None
+    server.ask("set-entry", form="reservation", values={"mac": MAC, "address": f"{GUESTS}9"})
+    lived_in.pass_time(REFUSED_WITHIN_S + 60)
+    assert [device["hostname"] for device in devices(server, f"search={MAC}")] == [VISITOR.name]

@@ -145,7 +145,9 @@ def test_a_backup_restores_entries_that_build_on_the_nodes_files(cluster: Cluste
 
 def test_a_change_on_an_older_node_is_logged_without_a_user(cluster: Cluster) -> None:
     version = cluster.run(0, "config-set", values={"lease-time": 100}, by="root")["version"]
-    edited = cluster.hosts[1].shared_config.shared.edited({"dhcp.lease-time": "200"}, OTHER, "old", edit_version_in(version) + 5)
+    edited = cluster.hosts[1].shared_config.shared.edited(
+        {"dhcp.lease-time": "200"}, OTHER, "old", edit_version_in(version) + 5
+    )
     cluster.hosts[1].shared_config.merge(edited.records.values)
     pass_time(cluster, 2)
     assert [(entry["by"], entry["node"]) for entry in log(cluster)] == [(None, "old"), ("root", "roof-west")]

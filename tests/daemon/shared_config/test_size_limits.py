@@ -96,7 +96,7 @@ def test_strings_and_comments_neither_count_nor_hide_what_follows(form):
 
 def test_the_field_of_a_form_has_the_same_limits():
     with pytest.raises(ValueError, match="32 levels"):
-        value_of("[" * 300 + "]" * 300)
+        value_of("options.x", "[" * 300 + "]" * 300, None)
 
 
 @pytest.mark.parametrize(

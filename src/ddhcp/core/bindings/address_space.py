@@ -54,6 +54,7 @@ class AddressSpace(Component):
         self._withheld: set[Address] = set()  # the slots that ``withhold`` has excluded
         # The addresses that are excluded only because a node has them, or a host has registered them (RFC 9686).
         self._in_use: set[Address] = set()
+        self._routers: set[Address] = set()  # the addresses that are excluded only because they are routers'
         self._prepared: _Prepared | None = None
 
     def prepare(self, config: NodeConfig, networks: tuple[Network, ...]) -> AddressPlan:
@@ -73,9 +74,28 @@ class AddressSpace(Component):
         return self._leases.replan(prepared.plan)
 
     def exclude(self, address: Address) -> None:
-        """Exclude the address of a server or router from allocation."""
+        """Exclude an address, such as a server's, from allocation."""
         self._in_use.discard(address)
+        self._routers.discard(address)
         self._leases.exclude(address)
+
+    def exclude_router(self, address: Address) -> None:
+        """Exclude a router's address from allocation, until :meth:`release_router`."""
+        if not self._leases.is_excluded(address) or address in self._in_use:
+            self.exclude(address)
+            self._routers.add(address)
+
+    def release_router(self, address: Address) -> None:
+        """Lease a former router's address again, unless it is excluded for another reason too."""
+        if address in self._routers:
+            self._routers.remove(address)
+            self._leases.mark_for_probe(address)  # the former router may still run
+            self._end_exclusion(address)
+
+    def _end_exclusion(self, address: Address) -> None:
+        self._leases.end_exclusion(address)
+        self.set_in_use(address, address in self._context.node_macs)
+        self._context.internal_events.append(AddressesFree())
 
     def set_in_use(self, address: Address, is_in_use: bool) -> None:
         """Exclude a dynamic address while a machine is known to use it. A reserved address is not excluded."""
@@ -105,12 +125,11 @@ class AddressSpace(Component):
     def on_hold_address(self, event: HoldAddress, now: float) -> None:
         """Exclude an address from allocation at the operator's request, or end that exclusion."""
         if event.held:
-            is_excluded = self._leases.is_excluded(event.address) and event.address not in self._in_use
+            is_temporary = event.address in self._in_use or event.address in self._routers
+            is_excluded = self._leases.is_excluded(event.address) and not is_temporary
             if not is_excluded and len(self.held) < MAX_ON_HOLD:
                 self.held[event.address] = None
                 self.exclude(event.address)
         elif event.address in self.held:
             del self.held[event.address]
-            self._leases.end_exclusion(event.address)
-            self.set_in_use(event.address, event.address in self._context.node_macs)
-            self._context.internal_events.append(AddressesFree())
+            self._end_exclusion(event.address)

@@ -95,6 +95,7 @@ class ServedLinks(Component):
 
     def reconfigure(self, before: NodeConfig, config: NodeConfig) -> None:
         """Apply a changed configuration to the address plan and the client policies."""
+        former_routers = self.routers()
         if config.options != before.options:
             self._policies.node_options = dict(config.options)
         is_replanned = config.policy != before.policy or config.pool != before.pool
@@ -103,6 +104,17 @@ class ServedLinks(Component):
         if is_replanned or config.lease_time_s != before.lease_time_s:
             self._policies.configure()
         self._on_links_changed()
+        # Only here: a router that is gone with its link, or with the host's default route, still has its address.
+        for address in sorted(former_routers - self.routers()):
+            self._address_space.release_router(address)
+
+    def routers(self) -> set[Address]:
+        """Return the addresses that clients get as their routers."""
+        routers = set(addresses_in(self._policies.node_options.get(c.OPT_ROUTER, b"")))
+        for view in self._policies.networks():
+            if c.OPT_ROUTER in view.options:
+                routers.update(addresses_in(view.options[c.OPT_ROUTER].value))
+        return routers
 
     def ensure_supply(self, now: float) -> None:
         """Keep spare addresses available in the directly attached subnets."""
@@ -185,11 +197,12 @@ class ServedLinks(Component):
         }
         excluded.update(address for link in self._policies.links.values() for address, _ in link.addresses)
         for view in self._policies.networks():
-            for code in (c.OPT_BROADCAST, c.OPT_ROUTER):
-                if code in view.options:
-                    excluded.update(addresses_in(view.options[code].value))
-        for code in (c.OPT_ROUTER, c.OPT_SERVER_ID):
-            excluded.update(addresses_in(self._policies.node_options.get(code, b"")))
+            if c.OPT_BROADCAST in view.options:
+                excluded.update(addresses_in(view.options[c.OPT_BROADCAST].value))
+        excluded.update(addresses_in(self._policies.node_options.get(c.OPT_SERVER_ID, b"")))
         for address in excluded:
             if address in pool:
                 self._address_space.exclude(address)
+        for address in self.routers():
+            if address in pool:
+                self._address_space.exclude_router(address)

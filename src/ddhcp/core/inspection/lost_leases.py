@@ -80,6 +80,11 @@ class LostLeases:
             self._movers.setdefault(target, []).append(LostLease(lease, former[0].host, is_certain=True))
         return None
 
+    def becomes_router(self, lease: StoredLease) -> bool:
+        """Return whether the change names a lease's address as a router, although no reservation fixes it."""
+        is_new = lease.address in self._after.routers and lease.address not in self._before.routers
+        return is_new and self._after.plan.reservation(lease.address) is None
+
     def moved(self) -> list[LostLease]:
         """Return the leases whose clients move to a reserved address.
 

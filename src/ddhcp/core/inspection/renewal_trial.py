@@ -53,6 +53,7 @@ class RenewalTrial:
         components.served_links.up(links)
         self.policy = config.policy
         self.plan = components.leases.plan
+        self.routers = components.served_links.routers()
         self._components = components
         self._policies = components.policies
         subnets = self._policies.subnets

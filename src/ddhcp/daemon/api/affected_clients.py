@@ -8,6 +8,7 @@ does not record, such as the options that it sends.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,10 +16,11 @@ from ...core import dotted
 from ...core.inspection.lost_leases import LostLease, LostLeases
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
+from ...dhcp.constants import OPT_ROUTER
 from ...settings import dhcp, schema
 from ..rows import holder_text, hostname_text, mac_of
 from ..runtime.deferred import Deferred, both, settled
-from ..shared_config.entries import DENY, TABLES
+from ..shared_config.entries import DENY, TABLES, option_key
 from ..shared_config.records import IPV6
 from .applied_config import AppliedConfig
 from .client_list import ClientList
@@ -35,6 +37,7 @@ _DECIDING_KEYS: Final = (
     schema.NETWORK_SETTING.key,
     dhcp.RANGES.key,
     dhcp.RELAYS.key,
+    option_key(OPT_ROUTER),
     *(f"{name} " for name in TABLES),
 )
 
@@ -46,9 +49,17 @@ def may_take_addresses(keys: Iterable[str]) -> bool:
     return any(key.removeprefix(IPV6).startswith(_DECIDING_KEYS) for key in keys)
 
 
-def no_losses() -> replies.Losses:
+def _no_losses() -> replies.Losses:
     """Return the fields of an answer for a change that hurts nobody."""
     return {"clients_affected": 0, "affected": [], "clients_at_risk": 0, "at_risk": []}
+
+
+@dataclass(frozen=True, slots=True)
+class Harm:
+    """What a change does to running leases. ``warnings`` name the clients whose address it gives to a router."""
+
+    leases: replies.Losses = field(default_factory=_no_losses)
+    warnings: list[str] = field(default_factory=list)
 
 
 class AffectedClients:
@@ -65,10 +76,11 @@ class AffectedClients:
         self._after = after
         self._background = background
         self._clock = clock
-        self._losses = no_losses()
+        self._losses = _no_losses()
+        self._warnings: list[str] = []
         self._has_leases = False
 
-    def find(self, families: Sequence[ClientList]) -> Deferred[replies.Losses]:
+    def find(self, families: Sequence[ClientList]) -> Deferred[Harm]:
         """Return the leases that could be renewed before the change, and cannot after it.
 
         ``families``: the lists of IPv4 and DHCPv6 leases. Both query the peers at once, and are then read in turn.
@@ -106,13 +118,17 @@ class AffectedClients:
             self._has_leases = True
             if (lost := self._lost.judge(lease)) is not None:
                 self._add(lost)
+            elif self._lost.becomes_router(lease) and len(self._warnings) < MAX_NAMED:
+                name = self._name(LostLease(lease, None, is_certain=False))
+                cure = "unless that is the router, choose another address"
+                self._warnings.append(f"router {dotted(lease.address)} is leased to {name}; {cure}")
 
-    def _with_moved(self) -> replies.Losses:
+    def _with_moved(self) -> Harm:
         """Add the clients that must move to a reserved address, which is known only after all pages, and finish."""
         if self._has_leases:  # ``_lost`` is costly to build, and without leases it has nothing to add
             for lost in self._lost.moved():
                 self._add(lost)
-        return self._losses
+        return Harm(self._losses, self._warnings)
 
     def _add(self, lost: LostLease) -> None:
         if lost.is_certain:

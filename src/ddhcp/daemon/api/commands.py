@@ -214,7 +214,7 @@ class Api:
     def _set_entry(self, arguments: Arguments) -> Deferred[replies.Change]:
         from .forms.commands import set_entry
 
-        return set_entry(self._config, arguments)
+        return set_entry(self._config, arguments, self._hosts.name_of)
 
     def _partner_setup(self, arguments: Arguments) -> Deferred[replies.PartnerSetup]:
         from .partner_setup import partner_setup

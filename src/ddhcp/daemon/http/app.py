@@ -136,7 +136,7 @@ async def _on_error(report: Callable[[Exception], None], request: Request, error
         case RequestError() if error.problems:
             return error_response(_STATUS_CODES[error.kind], error.kind, str(error), problems=error.problems)
         case RequestError() if error.field or error.key:  # the key of a global setting is also its field in the form
-            return error_response(_STATUS_CODES[error.kind], error.kind, str(error), about=error.field or error.key)
+            return error_response(_STATUS_CODES[error.kind], error.kind, str(error), about=error.key or error.field)
         case ValueError():
             kind = error.kind if isinstance(error, RequestError) else "conflict"
             return error_response(_STATUS_CODES[kind], kind, str(error))

@@ -157,6 +157,11 @@ def reserved_address(key: str, value: str | None) -> IPv4Address | IPv6Address |
     return fields.get(dhcp.HOST_ADDRESS.name) or fields.get(dhcp.HOST_ADDRESS6.name)
 
 
+def reserved_macs(key: str, value: str | None) -> set[bytes]:
+    """Return the MAC addresses of a shared configuration entry that is a reservation."""
+    return set(_host_fields(key, value).get(dhcp.HOST_MAC.name, ()))
+
+
 def reserved(key: str, value: str | None) -> set[IPv4Address | IPv6Address | IPv6Network]:
     """Return all addresses and prefixes that a shared configuration entry reserves."""
     fields = _host_fields(key, value)

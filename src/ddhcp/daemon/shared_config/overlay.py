@@ -17,7 +17,7 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from typing import Any, Final
 
@@ -59,6 +59,7 @@ class Effective:
     order: Sequence[Position] = ()  # of the shared reservations in ``settings``, which follow the local ones
     is_outdated: bool = False  # the other fields come from earlier records than ``shared``, until the next rebuild
     stranded: Sequence[Problem] = ()  # why reservations of ``local`` are left out
+    faulty_fields: Mapping[str, str] = field(default_factory=dict)  # by key in ``rejected``, where it is known
 
     def stranded_hosts(self) -> dict[str, str]:
         """Return the reasons in ``stranded`` by the name of each reservation."""
@@ -104,6 +105,7 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
     parsed, rejected = _parse_entries(shared)  # an entry that is blamed moves from the first to the second
     local_only = cache(partial(standing_alone, local, build))  # built only if it is needed
     rounds = 0
+    faulty_fields: dict[str, str] = {}
     usable_local = local
     stranded = list[Problem]()
     while parsed:
@@ -112,14 +114,17 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
             settings = _validated(merge.settings)
             config = build(settings)
             return Effective(
-                local, shared, settings, config, merge.overridden, rejected, merge.order, stranded=tuple(stranded)
-            )
+                local, shared, settings, config, merge.overridden, rejected, merge.order,
+                stranded=tuple(stranded), faulty_fields=faulty_fields,
+            )  # fmt: skip
         except StartError as error:
             problems = error.problems if isinstance(error, InvalidSettings) else [Problem(str(error))]
         first_problem = str(problems[0])
         # Leave something out: the shared entries that the problems point at; or else the local reservations that need
         # a missing shared entry; or else the shared entries that a search finds.
-        blamed = merge.blame(problems)
+        causes = merge.blame(problems)
+        blamed = {key: str(problem) for key, problem in causes.items()}
+        faulty_fields |= {key: str(problem.place[0]) for key, problem in causes.items() if problem.place}
         if not blamed:
             newly_stranded = _of_dependent_hosts(problems, local_only())
             if newly_stranded:
@@ -132,7 +137,7 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
             blamed = dict.fromkeys(parsed, first_problem)
         rejected |= blamed
         parsed = {key: value for key, value in parsed.items() if key not in rejected}
-    return replace(local_only(), shared=shared, rejected=rejected)
+    return replace(local_only(), shared=shared, rejected=rejected, faulty_fields=faulty_fields)
 
 
 def _parse_entries(shared: RecordMap) -> tuple[dict[str, Any], dict[str, str]]:
@@ -309,7 +314,7 @@ class _Merge:
         """Combine a shared subnet or class with its local namesake, whose fields and options take precedence."""
         shared = self._joined[key]
         values = {**shared, **local.values}
-        differing = [field for field in shared if field not in _OPTION_KEYS and shared[field] != values[field]]
+        differing = [name for name in shared if name not in _OPTION_KEYS and shared[name] != values[name]]
         for name, key_of in _OPTION_KEYS.items():
             if name in shared:
                 values[name] = {**shared[name], **values[name]}
@@ -319,8 +324,8 @@ class _Merge:
         self._key_by_place[local.place] = key
         return Entry(values, local.place)
 
-    def blame(self, problems: Iterable[Problem]) -> dict[str, str]:
-        """Return the shared entries that ``problems`` point at: the reason by key."""
+    def blame(self, problems: Iterable[Problem]) -> dict[str, Problem]:
+        """Return the shared entries that ``problems`` point at: by key, the problem with its place in the entry."""
         # A message refers to a table by its number, as in "reservation[4]". A shared entry is in no file, so such
         # references are replaced by names.
         labels = {
@@ -334,7 +339,8 @@ class _Merge:
                 reason = str(problem).removeprefix(f"{key}: ")
                 is_about_ipv6_part = isinstance(problem, Ipv6Problem) and IPV6 + key in self._parts
                 key = IPV6 + key if is_about_ipv6_part else dual_stack.entry_of(key, self._parts)
-                blamed[key] = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), reason)
+                reason = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), reason)
+                blamed[key] = Problem(reason, problem.place[2:])
         return blamed
 
 
@@ -359,7 +365,7 @@ def _gives_same_addresses(local: Entry, shared: Entry) -> bool:
     """Whether a local reservation gives its host all the addresses that a shared one would."""
     if 4 in _families(shared) and local.get(dhcp.HOST_ADDRESS) != shared.get(dhcp.HOST_ADDRESS):
         return False
-    return all(shared.get(field) in (None, local.get(field)) for field in (dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX))
+    return all(shared.get(each) in (None, local.get(each)) for each in (dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX))
 
 
 def _label(table: Entries, entry: Entry) -> str:

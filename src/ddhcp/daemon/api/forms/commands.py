@@ -7,7 +7,8 @@ entry also has this node's ``local`` values, which take precedence over the shar
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from ....control_protocol.client_ids import read_identifier
@@ -64,8 +65,13 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[repli
     return config.manager.readers.run(work)
 
 
-def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.Change]:
-    """Add, change, move or remove one entry on all nodes. Fields that ``values`` omits stay as they are."""
+def set_entry(
+    config: ConfigCommands, arguments: Arguments, name_of: Callable[[bytes], str | None]
+) -> Deferred[replies.Change]:
+    """Add, change, move or remove one entry on all nodes. Fields that ``values`` omits stay as they are.
+
+    ``name_of`` returns the host name that a device has sent.
+    """
     form = arguments["form"]
     key = arguments["key"]
     texts = arguments.get("values", {})
@@ -79,6 +85,10 @@ def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.
         raise RequestError('"called" is only for a reservation')
     if form == GLOBAL:
         return config.set_values({**arguments, "values": edits.global_values(texts)})
+    # A reserved device without a name would be a bare MAC address in lists, so its present host name is remembered.
+    is_named = arguments.get("called") or texts.get(dhcp.HOST_HOSTNAME.name) or texts.get(dhcp.NAME.name)
+    mac = None if is_named else read_mac(str(texts.get(dhcp.HOST_MAC.name, "")))
+    device_name = name_of(mac) if mac else None
 
     def make(shared: RecordMap) -> Changes:
         if is_removal:
@@ -94,10 +104,20 @@ def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.
         has_label = form == dhcp.RESERVATION.name and dhcp.NAME.name in texts
         # A device may also have a label outside its reservation. Remove that label, or it would reappear as soon as the
         # label in the reservation is cleared.
-        macs = _macs(changes) if has_label else []
-        return {**changes, **labels.give(shared, dict.fromkeys(macs, ""))}
+        macs = [mac for each in changes.items() for mac in entries.reserved_macs(*each)] if has_label else []
+        remembered = labels.remember(shared, mac, device_name) if mac and device_name else {}
+        return {**remembered, **changes, **labels.give(shared, dict.fromkeys(macs, ""))}
 
-    return config.change(make, arguments, counts_clients=True)
+    return config.change(make, arguments, counts_clients=True).map_error(_about_field)
+
+
+def _about_field(error: Exception) -> Exception:
+    """Begin a refusal with the field instead of the entry's key, so that the form can mark that field."""
+    if not isinstance(error, RequestError) or not error.key:
+        return error
+    # The core checks ranges, and knows no fields.
+    field = dhcp.SUBNET_RANGES.name if re.search("(^|: )range ", error.reason) else error.field
+    return RequestError(error.reason, error.kind, field=field) if field else error
 
 
 def _name_fields(config: ConfigCommands, typed: str, fields: Mapping[str, Any], shared: RecordMap) -> dict[str, str]:
@@ -121,15 +141,6 @@ def _follower_of(node: Node, network: str) -> str | None:
     if follower is None:
         return None
     return str(FOLLOWED) if follower.name == str(FOLLOWED) else f"{FOLLOWED} {follower.name}"
-
-
-def _macs(changes: Changes) -> list[bytes]:
-    """Return the MAC addresses of the changed reservations."""
-    macs: list[bytes] = []
-    for key, value in changes.items():
-        fields = entries.try_parse(key, value) or {}
-        macs += fields.get(dhcp.HOST_MAC.name, ())
-    return macs
 
 
 def _own_values(local: Settings, form: str) -> Values:

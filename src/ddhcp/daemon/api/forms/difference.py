@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING
 
 from ...shared_config.records import IPV6, ORDER
-from .text import text_of
+from .text import field_text_of
 from .titles import title_of
 
 if TYPE_CHECKING:
@@ -30,15 +30,15 @@ def _texts(key: str, value: str | None) -> dict[str, str]:
     name = key.partition(" ")[0]
     if value is None:  # the entry is absent; without an ORDER entry, subnets and classes are in sorted order
         return {name: "sorted"} if key.startswith(ORDER) else {}
-    texts: dict[str, str] = {}
+    values: dict[str, object] = {}
     try:
         parsed = json.loads(value)
         is_table = " " in key and isinstance(parsed, dict)
         for field, given in (parsed if is_table else {name: parsed}).items():
             if isinstance(given, dict) and given:
-                texts |= {f"{field}.{option}": text_of(option_value) for option, option_value in given.items()}
+                values |= {f"{field}.{option}": option_value for option, option_value in given.items()}
             else:
-                texts[field] = text_of(given)
+                values[field] = given
+        return {field: field_text_of(field, given) for field, given in values.items()}
     except (ValueError, TypeError, RecursionError):  # a peer may have sent a value that this node cannot parse
         return {name: value}
-    return texts

@@ -21,7 +21,7 @@ from ...shared_config.entries import OPTION, OPTION6, SCALARS, TABLES, keys_of, 
 from ...shared_config.records import IPV6, ORDER, Changes, Values
 from ..arguments import RequestError
 from .fields import FORMS, GLOBAL, OPTION_TABLES
-from .text import list_text_of, option_text_of, text_of, value_of
+from .text import field_text_of, is_matched_text, list_text_of, option_text_of, value_of
 
 Texts = Mapping[str, Any]  # by field: its text, or for a table of options the text of each; "" removes
 
@@ -45,10 +45,12 @@ def texts_of(form: str, fields: Mapping[str, Any]) -> Texts:
     """Format the TOML table of an entry for its form."""
 
     def text(name: str, value: Any) -> object:
+        if name == dhcp.CLASS_SENDS.name and isinstance(value, dict):
+            return {option: field_text_of(f"{name}.{option}", each) for option, each in value.items()}
         if name in OPTION_TABLES and isinstance(value, dict):
-            show = list_text_of if name == dhcp.CLASS_SENDS.name else option_text_of
-            return {option: show(each) for option, each in value.items()}
-        return list_text_of(value) if isinstance(FORMS[form][name].kind, ListOf) else text_of(value)
+            return {option: option_text_of(each) for option, each in value.items()}
+        is_split = isinstance(FORMS[form][name].kind, ListOf) and not is_matched_text(name)
+        return list_text_of(value) if is_split else field_text_of(name, value)
 
     return {name: text(name, value) for name, value in fields.items() if name in FORMS[form] and value != {}}
 
@@ -84,12 +86,13 @@ def _choose_key(current: Values, form: str, old_key: str, derived_key: str) -> s
 
     A device can have several reservations, whose keys then differ by a suffix such as " #2".
     """
-    if derived_key in (old_key, old_key.partition(" #")[0]):  # the entry keeps its subject, and so any suffix
+    old_subject = old_key if form == dhcp.CLASS.name else old_key.partition(" #")[0]  # a class's name may contain " #"
+    if derived_key in (old_key, old_subject):
         return old_key
     if form == dhcp.RESERVATION.name:
         return unused_key(derived_key, {key.removeprefix(IPV6): None for key in current})
     if derived_key in current:
-        raise RequestError(f"{derived_key} exists already; edit that one", "conflict")
+        raise RequestError(f"{derived_key} exists already; edit that one", "conflict", field=TABLES[form].required[0])
     return derived_key
 
 
@@ -149,21 +152,19 @@ def _values(form: str, texts: Texts) -> dict[str, Any]:
         if name not in FORMS[form]:
             raise RequestError(f"{excerpt(name)} is not a shared setting of a {form} entry")
         if name not in OPTION_TABLES:
-            is_list = name == dhcp.HOST_ADDRESS.name  # a host may have an address of each family
-            values[name] = _value(name, text, FORMS[form][name], is_list=is_list)
+            values[name] = _value(name, text, FORMS[form][name])
         elif isinstance(text, dict):
-            is_list = name == dhcp.CLASS_SENDS.name  # a class may match any of several values of an option
-            values[name] = {key: _value(f"{name}.{key}", each, None, is_list=is_list) for key, each in text.items()}
+            values[name] = {key: _value(f"{name}.{key}", each, None) for key, each in text.items()}
         else:
             raise RequestError("must be an object of option names and texts", field=name)
     return values
 
 
-def _value(name: str, text: object, setting: Setting[object] | None, *, is_list: bool) -> object:
+def _value(name: str, text: object, setting: Setting[object] | None) -> object:
     if not isinstance(text, str):
         raise RequestError("must be text", field=name)
     try:
-        value = value_of(text.strip(), setting, is_list=is_list) if text.strip() else None
+        value = value_of(name, text.strip(), setting) if text.strip() else None
         json.dumps(value)  # raises TypeError for a TOML date or time, which cannot be stored
     except TypeError:
         raise RequestError("takes no date or time; put it in quotes", field=name) from None

@@ -18,7 +18,7 @@ from ....settings.render import default_of
 from ....settings.value_types import BOOLEAN, Choice
 from ...shared_config.entries import FIELDS, SCALARS, TABLES, shared_fields
 from ..arguments import Answer
-from .text import text_of
+from .text import is_matched_text, text_of
 from .titles import title_of
 
 GLOBAL: Final = "global"
@@ -72,6 +72,7 @@ _SUBNET_FAMILIES: Final = {
     **{each.name: (family,) for family in (4, 6) for each in dhcp.SUBNET.of_family(family)},
     **dict.fromkeys((dhcp.OWN_OPTIONS6.name, dhcp.FORCED6.name), ()),
 }
+_NO_SPLIT: Final = '. A comma is part of the text; write several texts as `["a", "b"]`'
 _EXAMPLES: Final = {dhcp.PREFIX_POOLS.name: {"prefix": "2001:db8:1000::/40", "length": 56}}
 
 
@@ -132,7 +133,7 @@ def _field(form: str, name: str, setting: Setting[object]) -> Answer:
     return {
         "name": name,
         "title": title_of(form, name),
-        "help": setting.help,
+        "help": setting.help + (_NO_SPLIT if is_matched_text(name) else ""),
         "accepts": setting.kind.describe(),
         "default": _default_text(form, setting),
         "example": None if example is None else text_of(example),

@@ -47,10 +47,11 @@ function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocke
 }
 
 function report(done, answer) {
-  const { nodes: { confirmed = [], unconfirmed = [] } = {}, superseded = [] } = answer;
+  const { nodes: { confirmed = [], unconfirmed = [] } = {}, superseded = [], clients_affected: lost } = answer;
   const notes = confirmed.filter((node) => node.note).map((node) => `${nodeName(node)}: ${node.note}`);
   const missing = unconfirmed.map((node) => `${nodeName(node)} (${node.note ?? UNCONFIRMED[node.why] ?? serverState(node.why)})`);
   const warnings = [
+    lost && `${plural(lost, "running lease")} will not be renewed.`,
     missing.length && `Not confirmed by ${shortList(missing)}.`,
     notes.length && `${shortList(notes)}.`,
     superseded.length && `Overwritten by a concurrent change: ${shortList(superseded)}.`,
@@ -106,11 +107,14 @@ async function attempt(change, request, review) {
   }
 }
 
+// The button that a first click has brought up, or has turned into Apply, must not take the second click.
+const ignoreDoubleClick = (event) => event.detail > 1 && event.preventDefault();
+
 function Change({ change }) {
   const { person, caller } = session.use();
   const [{ review, error, isBusy }, setState] = useState({});
   const [asksForName] = useState(!person && !caller.named && !change.isImmediate);
-  const [form, outcome, latest] = [useRef(), useRef(), useRef(0)];
+  const [form, outcome, latest, isEdited] = [useRef(), useRef(), useRef(0), useRef(false)];
   const isOpen = () => current.get() === change;
   const close = () => isOpen() && current.set(null);
 
@@ -143,7 +147,16 @@ function Change({ change }) {
   function onInput({ target }) {
     if (target.name === "person") return;
     latest.current++;
+    isEdited.current = true;
     setState({});
+  }
+
+  function onKeyDown(event) {
+    if (event.key === "Enter" && event.repeat) event.preventDefault(); // a held key would skip the review
+    if (event.key === "Escape" && isEdited.current) {
+      event.preventDefault();
+      if (window.confirm("Discard what you have entered?")) close();
+    }
   }
 
   useEffect(() => {
@@ -158,7 +171,7 @@ function Change({ change }) {
   const isFinal = change.isImmediate || review;
   const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0 || review?.clients_at_risk > 0 || review?.warnings?.length > 0);
   return html`
-    <${Dialog} id="change" title=${change.title} onClose=${close}>
+    <${Dialog} id="change" title=${change.title} onClose=${close} onKeyDown=${onKeyDown}>
       <form ref=${form} onSubmit=${submit} onInput=${onInput}>
         <p class="quiet"><${Prose} text=${change.help} /></p>
         ${change.fields?.(error)}
@@ -166,11 +179,11 @@ function Change({ change }) {
         <div class="decision">
           <div ref=${outcome} class="outcome">
             <div id="review" role="status">${review && html`<${Review} answer=${review} />`}</div>
-            <p class="error" role="alert">${error?.message.split("\n").map(plain).join("\n")}</p>
+            <p class="error" role="alert">${error?.message.split("\n").map((line, at) => html`${at > 0 && "\n"}<${Prose} text=${line} />`)}</p>
           </div>
           <div class="actions">
             <button type="button" onClick=${close}>Cancel</button>
-            <button type="submit" class=${isRisky ? "danger" : "primary"} aria-disabled=${Boolean(isBusy)}>
+            <button type="submit" class=${isRisky ? "danger" : "primary"} aria-disabled=${Boolean(isBusy)} onClick=${ignoreDoubleClick}>
               ${isBusy ? "Working…" : isFinal ? change.action : "Review"}
             </button>
           </div>

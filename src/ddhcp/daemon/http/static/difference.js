@@ -1,6 +1,7 @@
 // Shows the difference that a change makes to the shared configuration.
 
 import { count, plain } from "./format.js";
+import { readable } from "./inherited.js";
 import { html } from "./view.js";
 
 const MAX_SHOWN = 200;
@@ -28,6 +29,9 @@ function Line({ sign, name, value, other }) {
     </li>`;
 }
 
+// The seconds stay, since the readable form is rounded.
+const withUnit = (name, text) => (readable(name, text) === text ? text : `${text} (${readable(name, text)})`);
+
 export const withDevice = (text, device) => (device ? `${text} (${device})` : text);
 
 function headingOf({ key, device, before, after }) {
@@ -47,9 +51,9 @@ export function Difference({ changes, changes_left_out: leftOut }) {
     <ul class="difference">
       ${shown.map((change, at) => html`
         ${(!at || headingOf(change) !== headingOf(shown[at - 1])) && html`<li class="subject">${plain(headingOf(change))}</li>`}
-        ${change.fields.map(({ title, before, after }) => html`
-          <${Line} sign="−" name=${title} value=${before} other=${after} />
-          <${Line} sign="+" name=${title} value=${after} other=${before} />`)}`)}
+        ${change.fields.map(({ name, title, before, after }) => html`
+          <${Line} sign="−" name=${title} value=${withUnit(name, before)} other=${withUnit(name, after)} />
+          <${Line} sign="+" name=${title} value=${withUnit(name, after)} other=${withUnit(name, before)} />`)}`)}
       ${more > 0 && html`<li>… and ${count(more)} more</li>`}
     </ul>`;
 }

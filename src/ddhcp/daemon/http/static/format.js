@@ -5,10 +5,10 @@ export const INFINITE_S = 2 ** 30; // an infinite lease has 2^32 - 1 seconds (RF
 const MAX_LISTED = 8;
 const OUT_OF_CONTACT = ["interrupted", "unreachable", "silent"]; // as different parts of the API call such a server
 
-// Makes control characters and direction marks in untrusted text visible.
+// Makes control characters and direction marks in untrusted text visible. A joiner within an emoji stays.
 export const plain = (value) =>
   String(value ?? "–").replace(
-    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu,
+    /(?!(?<=[\p{ExtPict}\p{EMod}]\ufe0f?)\u200d\p{ExtPict})[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu,
     (char) => "\\u" + char.codePointAt(0).toString(16).padStart(4, "0"),
   );
 

@@ -11,7 +11,7 @@ export const flat = (values) => Object.entries(values).flatMap(([name, value]) =
   (typeof value === "string" ? [[name, value]] : Object.entries(value).map(([option, text]) => [`${name}.${option}`, text])));
 
 const settingsOf = (entry) => new Map(entry ? [...flat(entry.values), ...flat(entry.local)] : []);
-export const readable = (name, text) => (/(time|wait)$/.test(name) && /^\d+$/.test(text) ? duration(Number(text)) : text);
+export const readable = (name, text) => (/(time|wait|history)$/.test(name) && /^\d+$/.test(text) ? duration(Number(text)) : text);
 
 function contains(network, address) {
   const [first, length] = network.split("/");

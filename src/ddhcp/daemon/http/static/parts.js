@@ -86,6 +86,19 @@ export function Usage({ of, name }) {
 }
 
 // A modal dialog that is open for as long as it is rendered. Without `onClose`, the user cannot close it.
+// A change may remove the button that led to it, also a moment later. The heading then gets the focus.
+function returnFocus(opener) {
+  const toHeading = () => document.querySelector("h1")?.focus({ preventScroll: true });
+  if (!opener?.isConnected) return toHeading();
+  const observer = new MutationObserver(() => {
+    if (document.activeElement === opener) return;
+    observer.disconnect();
+    if (!opener.isConnected && document.activeElement === document.body) toHeading();
+  });
+  observer.observe(document.body, { childList: true, subtree: true });
+  return opener.focus();
+}
+
 export function Dialog({ title, onClose, children, ...attributes }) {
   const dialog = useRef();
   useLayoutEffect(() => {
@@ -93,7 +106,7 @@ export function Dialog({ title, onClose, children, ...attributes }) {
     node.showModal();
     return () => {
       node.close();
-      (opener?.isConnected ? opener : document.querySelector("h1"))?.focus();
+      returnFocus(opener);
     };
   }, []);
   const closed = ({ target }) => target.isConnected && (onClose ? onClose() : target.showModal());

@@ -1,0 +1,149 @@
+"""The forms in Chromium: nothing is applied unseen, and nothing that was typed is lost."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import subprocess
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import expect
+
+from ddhcp.core import dotted
+from ddhcp.testbed import kernel
+from ddhcp.testbed.dhcpclient import DhcpClient
+from support.browser import change, chromium, confirm, device_row, fill, go, press, review, visit
+from support.hosts import Switch
+
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+SERVER, LAN, RELAY = "192.168.1.2", "192.168.1.0/24", "10.7.0.1"
+
+
+@pytest.fixture(scope="module")
+def site(isolated, tmp_path_factory):
+    with contextlib.closing(Switch(tmp_path_factory.mktemp("site"))) as switch:
+        server = switch.host("attic", SERVER)
+        url = server.json("ddhcp init")["dashboard"]
+        server.run("ddhcpctl config show >/run/first.toml")
+        with chromium() as browser:
+            yield switch, server, browser, url
+
+
+@pytest.fixture
+def page(site):
+    _, server, browser, url = site
+    with visit(browser, url) as page:
+        expect(page.locator("#verdict")).to_be_visible()
+        yield page
+    server.run("ddhcpctl config apply --prune /run/first.toml")
+
+
+def client(number, hostname):
+    return DhcpClient(bytes((0xB8, 0x27, 0xEB, 0, 1, number)), random.Random(number), hostname=hostname.encode())
+
+
+def shared(site):
+    return site[1].run("ddhcpctl config show").stdout
+
+
+def test_a_shorter_history_is_reviewed_and_a_double_click_applies_nothing(site, page):
+    go(page, "settings")
+    shown = review(page, "Edit settings", {"store.history": "7"})
+    expect(page.locator("[aria-invalid]")).to_have_attribute("name", "store.history")
+    expect(page.locator("#change .error")).to_contain_text("write 7d for days")
+    fill(page, {"store.history": "", "dhcp.lease-time": "7200"})
+    press(page, "Review")
+    expect(shown).to_contain_text("the whole lease history is deleted for good")
+    expect(shown).to_contain_text("7200 (2h)")
+    page.locator("#change [type=submit]").hover()
+    page.mouse.down(click_count=2)  # the second click of a double click, after a quick review
+    page.mouse.up(click_count=2)
+    expect(page.locator("#change [type=submit]")).to_have_text("Apply")
+    assert 'history = "30d"' in shared(site)
+    confirm(page)
+    assert "history" not in shared(site)
+
+
+def test_the_review_names_what_a_range_or_router_harms_and_the_notice_repeats_it(site, page):
+    laptop = client(1, "laptop")
+    assert site[0].lease([laptop])
+    go(page, "settings")
+    shown = review(page, "Edit settings", {"options": {"routers": dotted(laptop.address)}})
+    expect(shown).to_contain_text(f"router {dotted(laptop.address)} is leased to laptop")
+    press(page, "Cancel")
+    go(page, f"subnets/{LAN}")
+    review(page, "Edit subnet", {"ranges": "", "routers": dotted(laptop.address)})
+    expect(shown).to_contain_text("all its addresses will be leased")
+    expect(shown.locator("#affected")).to_contain_text("laptop")
+    expect(confirm(page)).to_contain_text("1 running lease will not be renewed")
+
+
+def test_a_refusal_marks_its_field_and_escape_asks_first(page):
+    go(page, "subnets")
+    review(page, "Add subnet", {"network": "10.9.0.0/24", "ranges": "10.9.0.9-10.9.0.1"})
+    expect(page.locator("[aria-invalid]")).to_have_attribute("name", "ranges")
+    fill(page, {"network": "192.168.0.0/16", "ranges": ""})
+    press(page, "Review")
+    expect(page.locator("[aria-invalid]")).to_have_attribute("name", "network")
+    with page.expect_event("dialog") as question:
+        page.once("dialog", lambda dialog: dialog.dismiss())
+        page.keyboard.press("Escape")
+    assert "Discard" in question.value.message
+    expect(page.locator('#change [name="network"]')).to_have_value("192.168.0.0/16")
+    page.once("dialog", lambda dialog: dialog.accept())
+    page.keyboard.press("Escape")
+    expect(page.locator("#change")).to_have_count(0)
+    review(page, "Add subnet")
+    page.keyboard.press("Escape")
+    expect(page.locator("#change")).to_have_count(0)
+
+
+def test_a_class_keeps_its_text_and_the_heading_gets_the_focus_after_its_deletion(site, page):
+    name = "[IoT] \N{WOMAN}\N{ZERO WIDTH JOINER}\N{PERSONAL COMPUTER}"
+    go(page, "classes")
+    change(page, "Add class", {"name": name, "vendor-class": "Cisco Systems, Inc. IP Phone"})
+    assert 'vendor-class = "Cisco Systems, Inc. IP Phone"' in shared(site)
+    change(page, f"Delete {name}")
+    expect(page.get_by_text("No classes.")).to_be_visible()
+    expect(page.locator("h1")).to_be_focused()
+
+
+def test_a_text_is_refused_after_an_edit_elsewhere(site, page):
+    go(page, "text")
+    editor = page.get_by_label("Shared configuration")
+    editor.fill(editor.input_value().replace('"30d"', '"40d"'))
+    site[1].run("ddhcpctl config set lease-time=3h")
+    expect(page.get_by_text("Somebody else has changed")).to_be_visible()
+    review(page, "Review")
+    expect(page.locator("#change .error")).to_contain_text("nothing was applied")
+
+
+def test_a_refused_device_keeps_its_name_when_it_is_reserved(site, page):
+    go(page, f"subnets/{LAN}")
+    change(page, "Edit subnet", {"reservations-only": "true"})
+    assert not site[0].lease([client(2, "Lisas Tablet")], 1)
+    site[0].crowd.clients.clear()
+    go(page, "devices?show=refused")
+    change(page, "Reserve for Lisas Tablet", {"address": "192.168.1.61"})
+    go(page, "devices")
+    expect(device_row(page, "192.168.1.61")).to_contain_text("Lisas Tablet")
+
+
+def test_a_subnet_from_the_form_serves_the_clients_of_a_real_relay_agent(page, tmp_path):
+    go(page, "subnets")
+    subnet = {"network": "10.7.0.0/24", "ranges": "10.7.0.50-10.7.0.59", "routers": RELAY, "relays": RELAY}
+    change(page, "Add subnet", subnet)
+    Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+    relay = ["dnsmasq", "-k", "-p0", "-C/dev/null", "--pid-file", "--user=root", f"--dhcp-relay={RELAY},{SERVER}"]
+    with contextlib.ExitStack() as resources:
+        far = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", RELAY)))
+        resources.callback(resources.enter_context(subprocess.Popen(relay, preexec_fn=kernel.die_with_parent)).kill)
+        camera = far.host("camera", "10.7.0.200")
+        leased = camera.run(
+            "ip address flush eth0; udhcpc -fqn -t 20 -T 1 -i eth0 -s /bin/true -x hostname:camera"
+        )
+    assert "lease of 10.7.0.5" in leased.stdout + leased.stderr
+    go(page, "devices")
+    expect(device_row(page, "camera")).to_contain_text("10.7.0.5")
