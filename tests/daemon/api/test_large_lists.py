@@ -93,9 +93,10 @@ def test_a_saved_record_is_one_line_of_json() -> None:
     records = [
         Record('class "é\n\\', None, 3, author, "\u2028\0", 5, '"😀"', ((author, 2),)),
         Record("deny 02:00:00:00:00:01", "true", 1, author),
+        Record("class a", "{}", 2, author, stamps=(("deny", author, 1),)),
     ]
     lines = zlib.decompress(encode(records)).decode().split("\n")[1:]
-    assert lines == [json.dumps(record) for record in records]
+    assert lines == [json.dumps(record if record.stamps else record[:-1]) for record in records]
     assert decode(encode(records)) == records
 
 
