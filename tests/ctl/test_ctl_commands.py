@@ -294,6 +294,7 @@ def test_subcommands_unsupported_by_ddhcpd_fail_with_one_line(run: Run, daemon: 
         (["options", "sot", "6"], "invalid choice"),
         (["explain"], "required"),
         (["nonsense"], "invalid choice"),
+        (["restart"], "'restart' (choose from"),
         (["lease"], "'lease'; did you mean leases or release?"),
         (["top", "--interval", "0"], "number of seconds"),
         (["-b", "status"], "exclude each other"),

@@ -33,7 +33,7 @@ class Parser(AnyOrderParser):
 
             mistyped = choice[1][:MAX_MISTYPED]
             valid_choices = re.findall(r"[a-z-]+", choice[2])
-            if similar := get_close_matches(mistyped, valid_choices, n=2, cutoff=0.7):
+            if similar := get_close_matches(mistyped, valid_choices, n=2, cutoff=0.75):
                 without_choices = message[: choice.end(1) + 1]
                 message = f"{without_choices}; did you mean {' or '.join(similar)}?"
         self.exit(EXIT_FAILURE, f"{self.prog}: {message} (try -h)\n")

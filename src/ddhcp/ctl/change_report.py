@@ -10,6 +10,7 @@ import tomllib
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, cast
 
+from ..console.phrases import counted
 from .daemon_client import Object
 
 if TYPE_CHECKING:
@@ -56,7 +57,7 @@ def consequences(reply: replies.Change, limit: int | None) -> Iterator[str]:
     if applied.get("ignored"):
         yield f"Local settings, not shared: {', '.join(applied['ignored'])}"
     if applied.get("kept"):
-        yield f"Kept {applied['kept']} subnet(s) or device(s): the file lists none. --prune removes them."
+        yield f"Kept {counted(applied['kept'], 'entry', 'entries')} of a kind that the file lacks; --prune removes these too."
     yield from overrides(reply)
     yield from warnings(reply)
     yield from losses(reply)
