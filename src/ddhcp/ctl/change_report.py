@@ -57,7 +57,8 @@ def consequences(reply: replies.Change, limit: int | None) -> Iterator[str]:
     if applied.get("ignored"):
         yield f"Local settings, not shared: {', '.join(applied['ignored'])}"
     if applied.get("kept"):
-        yield f"Kept {counted(applied['kept'], 'entry', 'entries')} of a kind that the file lacks; --prune removes these too."
+        kept = counted(applied["kept"], "entry", "entries")
+        yield f"Kept {kept} of a kind that the file lacks; --prune removes these too."
     yield from overrides(reply)
     yield from warnings(reply)
     yield from losses(reply)
