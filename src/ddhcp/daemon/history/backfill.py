@@ -17,7 +17,7 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ...store.history import HistoryQuery
 from ...store.history_writer import CORRECTED_WITHIN_S
-from ..cluster.config_sync import SMALL_SWARM
+from ..cluster.config_gossip import SMALL_SWARM
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.requests import Outcome
 from .recorder import HistoryRecorder
