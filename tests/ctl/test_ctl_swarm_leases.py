@@ -110,7 +110,7 @@ def test_reserve_takes_the_latest_of_several_leases(run: Run, daemon: Daemon) ->
 
 
 def test_an_import_names_the_cells_that_it_leaves_out(run: Run, daemon: Daemon, tmp_path: Path) -> None:  # noqa: F811
-    (sheet := tmp_path / "hosts.csv").write_text(f"{PI},10.0.0.9,pi,ignore")
+    (sheet := tmp_path / "hosts.csv").write_text(f"mac,name,label\n{PI},my pi,Pi")
     daemon.answer = answering(
         [],
         import_hosts={
@@ -121,7 +121,7 @@ def test_an_import_names_the_cells_that_it_leaves_out(run: Run, daemon: Daemon, 
             "nodes": {"confirmed": [], "unconfirmed": []},
         },
     )
-    assert "Cells left out: 'ignore' in row 1." in run("reserve", "--import", str(sheet))[1]
+    assert "Cells left out: 'my pi' in row 2." in run("reserve", "--import", str(sheet))[1]
     assert json.loads(run("reserve", "--import", str(sheet), "--json")[1])["ignored_cells"] == ["'ignore' in row 1"]
 
 

@@ -990,6 +990,7 @@ class Host(HostFields):
     client_ids: list[str]
     circuit_ids: list[str]
     called: NotRequired[Annotated[list[str], "The host names by which the device is recognised"]]
+    other_settings: NotRequired[Annotated[list[str], "Further keys of the reservation, whose values no field shows"]]
     shared: bool
 
 

@@ -27,7 +27,7 @@ from ..dhcp import keys
 from ..primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ..settings import Setting, dhcp
 from ..settings.addresses import read_mac
-from ..settings.options6 import ipv6_servers
+from ..settings.options6 import implied_by, ipv6_servers
 from ..settings.render import to_toml_value
 
 if TYPE_CHECKING:
@@ -246,7 +246,30 @@ def reservation_row(reservation: Reservation, label: str | None, subnets: list[s
         **host_fields(values),
         "label": label,
         "subnets": subnets,
+        "other_settings": _other_settings(reservation),
     }
+
+
+def _other_settings(reservation: Reservation) -> list[str]:
+    """Name the settings of a reservation whose values its row does not show."""
+    profile = reservation.profile
+    implied6 = implied_by({**profile.options, **ipv6_servers(profile.options6)})
+    values = (
+        (dhcp.HOST_REMOTE_ID, reservation.remote_ids or None),
+        (dhcp.IN_SUBNETS, None if reservation.address is None else reservation.subnets or None),
+        (dhcp.LEASE_TIME, profile.lease_time_s),
+        (dhcp.MIN_LEASE_TIME, profile.min_lease_s),
+        (dhcp.MAX_LEASE_TIME, profile.max_lease_s),
+        (dhcp.RENEWAL_TIME, profile.renewal_time_s),
+        (dhcp.REBINDING_TIME, profile.rebinding_time_s),
+        (dhcp.PREFERRED_LIFETIME, profile.preferred_lifetime_s),
+        (dhcp.V6ONLY_WAIT, profile.v6only_wait_s),
+        (dhcp.BROADCAST, profile.broadcast),
+        (dhcp.FORCED, profile.forced or None),
+        (dhcp.FORCED6, profile.forced6 or None),
+        (dhcp.OWN_OPTIONS6, None if profile.options6 == implied6 else profile.options6),
+    )
+    return [setting.name for setting, value in values if value is not None]
 
 
 def peer_row(peer: PeerView, locator: bytes) -> replies.Peer:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
@@ -10,6 +11,8 @@ from .setting import Setting
 from .value_types import BadValue, Text, excerpt
 
 MAX_LENGTH: Final = 64  # characters
+# Control characters, and surrogates, which no file can hold.
+CONTROLS: Final = re.compile(r"[\0-\x1f\x7f-\x9f\ud800-\udfff]")
 
 
 def read_label(value: object) -> str:
@@ -17,7 +20,7 @@ def read_label(value: object) -> str:
     label = " ".join(Text(empty=True).read(value).split())
     if len(label) > MAX_LENGTH:
         raise BadValue(f"a label has at most {MAX_LENGTH} characters")
-    if any(char < " " or "\x7f" <= char <= "\x9f" or "\ud800" <= char <= "\udfff" for char in label):
+    if CONTROLS.search(label):
         raise BadValue("a label must be text without control characters")
     return label
 

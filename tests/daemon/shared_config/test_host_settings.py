@@ -145,5 +145,6 @@ def test_nodes_without_the_key_accept_everyday_names(config):
 
 
 def test_an_import_names_the_cells_that_it_leaves_out(cluster):
-    reply = cluster.api("POST", "/hosts.csv", f"{PHONE},10.0.3.8,phone,ignore")
-    assert (reply["ignored_columns"], reply["ignored_cells"]) == (["column 4"], ["'ignore' in row 1"])
+    reply = cluster.api("POST", "/hosts.csv", f"mac,name,label\n{PHONE},my phone,Phone,ignore\nTotal")
+    left_out = [reply[f"ignored_{each}"] for each in ("columns", "rows", "cells")]
+    assert left_out == [["column 4"], ["3"], ["'my phone' in row 2"]]

@@ -138,8 +138,7 @@ class ClientCommands:
         cleared in the other place. A node without the swarm key refuses a reservation that contains a label. So labels
         are stored apart, unless every node must have the key. A new label of None keeps the present one.
         """
-        keys = self._node.config.keys
-        all_nodes_have_key = keys is not None and not keys.is_mixed
+        all_nodes_have_key = self._all_nodes_have_key()
         labelled_hosts = []
         labels_apart = {}  # by MAC address; "" removes the record
         for host, new_label in zip(hosts, new_labels, strict=True):
@@ -152,6 +151,10 @@ class ClientCommands:
         devices = (device for host in hosts for device in (host.mac, host.old_mac, host.other_form))
         changes, entry_keys = edits.reserve(self._entries_of(shared, *devices), labelled_hosts)
         return {**changes, **labels.give(shared, labels_apart)}, entry_keys
+
+    def _all_nodes_have_key(self) -> bool:
+        keys = self._node.config.keys
+        return keys is not None and not keys.is_mixed
 
     def _entries_of(self, shared: RecordMap, *devices: bytes | None) -> Values:
         """Return the shared reservations of these devices, by their configuration keys."""
@@ -183,7 +186,7 @@ class ClientCommands:
             place = string_argument(row, "place" if "place" in row else "label", MAX_SEARCH) or f"row {number}"
             try:
                 hosts.append(self._read_host(row))
-                row_labels.append(label_argument(row) if "place" in row else None)
+                row_labels.append(label_argument(row, as_given=self._all_nodes_have_key()) if "place" in row else None)
             except RequestError as error:
                 raise RequestError(f"{place}: {error}", error.kind) from None
             places.append(place)

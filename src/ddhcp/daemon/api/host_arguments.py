@@ -10,7 +10,7 @@ from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_duid, read_prefix
 from ...settings import dhcp
 from ...settings.addresses6 import is_ipv6
-from ...settings.labels import read_label
+from ...settings.labels import CONTROLS, read_label
 from ...settings.options import is_option
 from ...settings.value_types import MAX_TEXT, BadValue, excerpt
 from ..rows import HOST_FIELDS
@@ -51,7 +51,7 @@ def _identifiers(arguments: Arguments, device: bytes, kind: str) -> dict[str, ob
 def _values(arguments: Arguments) -> dict[str, object]:
     """Validate the optional fields of a reservation, and return those given by their names in the configuration."""
     values = {}
-    for name, setting in (*HOST_FIELDS.items(), ("deny", dhcp.DENIED)):
+    for name, setting in (*HOST_FIELDS.items(), ("deny", dhcp.DENIED), ("called", dhcp.HOST_CALLED)):
         if (value := arguments.get(name)) is None:
             continue
         try:
@@ -77,12 +77,16 @@ def _options(arguments: Arguments) -> dict[str, object]:
     return options
 
 
-def label_argument(arguments: Arguments) -> str | None:
-    """Read the argument ``label``; "" removes a label, and None leaves it."""
+def label_argument(arguments: Arguments, *, as_given: bool = False) -> str | None:
+    """Read the argument ``label``; "" removes a label, and None leaves it.
+
+    ``as_given``: keep its spaces and any length, as the ``name`` of a reservation can.
+    """
     if arguments.get("label") is None:
         return None
+    label = string_argument(arguments, "label", MAX_TEXT)
     try:
-        return read_label(string_argument(arguments, "label", MAX_SEARCH))
+        return label if as_given and not CONTROLS.search(label) else read_label(label)
     except BadValue as error:
         raise RequestError(str(error)) from None
 

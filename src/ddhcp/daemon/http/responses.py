@@ -108,5 +108,7 @@ class Clients(TypedDict):
 
 class Imported(replies.Change):
     ignored_columns: Annotated[list[str], "Columns with content that was not read"]
-    ignored_rows: Annotated[list[str], "Numbers of the rows that are comments, or have no current device"]
-    ignored_cells: Annotated[list[str], "Single cells that were not used, such as a second address, with their rows"]
+    ignored_rows: Annotated[list[str], "Numbers of the rows that have no device to reserve"]
+    ignored_cells: Annotated[
+        list[str], "Single cells that were not used, such as an invalid host name, with their rows"
+    ]

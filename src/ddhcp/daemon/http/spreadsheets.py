@@ -9,7 +9,8 @@ from starlette.responses import Response
 
 from ...control_protocol import commands
 from ...ctl.connection import CtlError
-from ...ctl.spreadsheet import read_reservations, write_leases, write_reservations
+from ...ctl.spreadsheet import read_reservations
+from ...ctl.spreadsheet_export import write_leases, write_reservations
 from ..api.arguments import RequestError
 from .queries import FAMILIES, Queries
 
@@ -22,6 +23,8 @@ async def import_hosts(queries: Queries, *, data: bytes, source: str, **edit: ob
         sheet = read_reservations(data, source)
     except CtlError as error:
         raise RequestError(str(error)) from None
+    if sheet.is_of_leases:
+        sheet = sheet.without(await queries.hosts())
     answer = await queries.change(commands.IMPORT_HOSTS, hosts=sheet.hosts, **edit)
     return {**answer, **sheet.left_out()}
 

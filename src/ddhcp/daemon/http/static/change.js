@@ -40,7 +40,7 @@ function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocke
     warning,
     blocker && `${blocker.address} is still leased to ${blocker.hostname || blocker.mac} for up to ${duration(blocker.expires_in_s)}.`,
     columns.length && `Columns left out: ${columns.join(", ")}.`,
-    rows.length && `Rows left out, as comments or without a current device: ${rows.join(", ")}.`,
+    rows.length && `Rows left out, as they have no device to reserve: ${rows.join(", ")}.`,
     cells.length && `Cells left out: ${cells.join(", ")}.`,
     ignored.length && `Left out, as each server has its own: ${shortList(ignored)}.`,
   ].filter(Boolean);

@@ -28,7 +28,8 @@ const MISSING = {
 
 async function download(path, name) {
   const response = await read(withQuery(path, { family: status.get().data?.ipv6 ? "all" : "" }), { timeoutMs: TIMEOUT_MS });
-  saveFile(await response.blob(), name);
+  // Excel reads UTF-8 only after a byte order mark. text() drops one that is there already.
+  saveFile(new Blob(["\ufeff", await response.text()], { type: "text/csv" }), name);
   const omitted = response.headers.get("ddhcp-omitted");
   if (omitted) showNotice(`${name} omits ${omitted}.`, true);
 }
