@@ -26,7 +26,7 @@ METHODS = [
 ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer": "membership", "replicas": "state"}
 # A partner's state machine, whose fields only ``authority/`` writes.
 PARTNER_FIELDS = (
-    "has_handed_over is_stopping is_unconfirmed gone_at beacon_at beacons_since beacon_rank "
+    "has_handed_over is_stopping is_unconfirmed gone_at beacon_at in_contact_since in_step_at beacon_rank "
     "known_terms deaf_since idle_since takeover_rank takeover_told_at alone_at back_at"
 )
 FIELDS = {("peer", "order"): "classic.py"} | {("peer", name): "authority" for name in PARTNER_FIELDS.split()}
@@ -51,7 +51,7 @@ def test_only_its_writer_changes_a_table() -> None:
     assert [write for module, source in sources.items() for write in forbidden_writes(module, source)] == []
 
 
-@pytest.mark.parametrize("field", ["has_handed_over", "beacon_rank", "beacons_since", "has_timer"])
+@pytest.mark.parametrize("field", ["has_handed_over", "beacon_rank", "in_step_at", "has_timer"])
 def test_only_authority_reads_what_is_behind_the_states(field: str) -> None:
     readers = {path.parent.name for path in CORE.rglob("*.py") if f".{field}" in path.read_text()}
     assert readers - {"inspection"} == {"authority"}

@@ -55,7 +55,7 @@ from support.virtual_lan import LEASE_S, VirtualLan
 
 NAMES = [each.name for each in fields(StoredLease)]
 WITHOUT_COLUMN = {
-    "kept_s",  # always 0
+    "is_unsent",  # shares the column is_pending
     "ipv6",  # encoded in relay_info
     "released_at",  # shares the column held_until
 }
@@ -81,7 +81,7 @@ BLANKS = {
     sync.AddressRecord: sync.AddressRecord(0, 0, b""),
     Binding6: Binding6(),
 }
-SAMPLE = replace(StoredLease(**distinct_values(StoredLease)), state="leased", kept_s=0, identity=b"\0identifier")
+SAMPLE = replace(StoredLease(**distinct_values(StoredLease)), state="leased", identity=b"\0identifier")
 ROWS = [
     replace(SAMPLE, has_agreed=False),
     replace(SAMPLE, state="kept", granted_s=0, held_until=0.0, released_at=50.0, is_pending=False),

@@ -141,9 +141,7 @@ def test_a_subnet_from_the_form_serves_the_clients_of_a_real_relay_agent(page, t
         far = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", RELAY)))
         resources.callback(resources.enter_context(subprocess.Popen(relay, preexec_fn=kernel.die_with_parent)).kill)
         camera = far.host("camera", "10.7.0.200")
-        leased = camera.run(
-            "ip address flush eth0; udhcpc -fqn -t 20 -T 1 -i eth0 -s /bin/true -x hostname:camera"
-        )
+        leased = camera.run("ip address flush eth0; udhcpc -fqn -t 20 -T 1 -i eth0 -s /bin/true -x hostname:camera")
     assert "lease of 10.7.0.5" in leased.stdout + leased.stderr
     go(page, "devices")
     expect(device_row(page, "camera")).to_contain_text("10.7.0.5")

@@ -60,9 +60,9 @@ class VirtualSwarm(Swarm):
         self.start_core(number, has_carrier=has_carrier)
 
     def storing(self, address: int) -> list[int]:
-        """Return the nodes that have ``address`` on disk as leased."""
-        rows = [disk.leases.get(address) for disk in self.disks]
-        return [number for number, row in enumerate(rows) if row is not None and row.state == "leased"]
+        """Return the nodes that have ``address`` on disk as a lease that may still run."""
+        rows = [(number, disk.leases.get(address)) for number, disk in enumerate(self.disks)]
+        return [number for number, row in rows if row and row.state == "leased" and row.latest_end(self.now) > self.now]
 
     def _perform(self, number: int, effect: f.Effect) -> None:
         if isinstance(effect, f.RunHook):

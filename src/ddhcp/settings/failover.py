@@ -44,8 +44,9 @@ LEAD_TIME = Setting(
 )  # fmt: skip
 PEER_DOWN_AFTER: Setting[int | str] = Setting(
     "failover.peer-down-after", _PeerDownTimer(), "auto",
-    'When an unreachable partner is declared down, 30 s at least. "auto": after about two lease times, but "never" '
-    'without a common client link. "never": only by `ddhcpctl peer-down NODE`',
+    'When an unreachable server is declared down, 30 s at least. "never": only by `ddhcpctl peer-down NODE`. "auto": '
+    '"never" for partners and routed servers, and about two lease times in a mesh. With a time, a split that lasts '
+    "longer can give one address to two devices",
     reloadable=True,
 )  # fmt: skip
 SETTINGS: tuple[Setting[object], ...] = (LEAD_TIME, PEER_DOWN_AFTER)

@@ -148,6 +148,8 @@ def test_the_host_of_a_removed_reservation_keeps_its_unheard_lease(returns):
         lan.start(1)
         reserve(lan, [])
         assert all(lan.storing(address) == [0, 1] for address in hosts.values())
+    else:
+        lan.declare_down(1, at=0)
     assert 0 not in lan.renew(hosts, at=0)
     assert lan.logged("addresses-contested") == set()
 

@@ -8,7 +8,6 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S as LEAD_S
 from ddhcp.core.config import NEVER
-from ddhcp.core.membership.failure_detection import FORGOTTEN_AFTER_S
 from ddhcp.core.policy import INFINITE_LEASE_S, Network, Policy, Subnet
 from ddhcp.core.state.replica_sets import JOINING
 from ddhcp.dhcp import Message
@@ -48,7 +47,7 @@ def test_the_survivor_renews_at_full_length_for_good(a, b, lease_s, heartbeat_s)
     clients = lan.arrive(8)
     lan.stopped.add(a)
     assert lan.keep_renewing(clients, 4 * lease_s + 200) == {lease_s}
-    assert health(lan, b) == (8, ["down"] if lease_s < FORGOTTEN_AFTER_S else [])
+    assert health(lan, b) == (8, ["unreachable"])
 
 
 @pytest.mark.slow
@@ -503,6 +502,7 @@ def test_a_rebinding_client_that_names_its_dead_server_or_its_address_is_believe
     lan.partition()
     (client,) = lan.arrive(1, at=1)
     lan.kill(1)
+    lan.declare_down(1, at=0)
     address = lan.held[client]
     named = FIRST_SERVER + 1 if code == c.OPT_SERVER_ID else address
     options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), code: named.to_bytes(4, "big")}

@@ -114,6 +114,7 @@ def test_an_agreement_does_not_outlast_the_server_that_leased_the_address_again(
     assert lan.held[client] == address
     lan.kill(1 - agreed)
     lan.run_for(300)  # until its beacons are missed
+    lan.declare_down(1 - agreed, at=agreed)
     assert 0 not in lan.renew([client], at=agreed)
 
 

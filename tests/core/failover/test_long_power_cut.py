@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core.authority.partners import AFTER_DECLARATION
+from ddhcp.core.config import DEFAULT_LEAD_TIME_S
 from ddhcp.core.policy import Conflicts, Network, Policy, Probe, Subnet
 from ddhcp.core.state.lease import LeaseState
 from ddhcp.dhcp import constants as c
@@ -32,7 +33,7 @@ def test_known_devices_get_their_addresses_within_15_seconds_and_keep_them(first
     had = dict(lan.held)
     lan.restart(first)
     lan.run_for(12)
-    assert {lan.boot(client) for client in clients[:4]} | lan.reboot(clients[4:]) == {LEASE_S}
+    assert {lan.boot(client) for client in clients[:4]} | lan.reboot(clients[4:]) == {DEFAULT_LEAD_TIME_S}
     assert lan.held == had
     assert lan.arrive(1) == []
     lan.start(1 - first)
@@ -90,6 +91,7 @@ def test_a_server_whose_partner_runs_without_it_gives_no_ended_lease_back():
     lan = WatchedLan(lease_time_s=LEASE_S, heartbeat_s=5)
     clients = lan.arrive(4)
     lan.kill(0)
+    lan.declare_down(0, at=1)
     lan.run_for(4 * LEASE_S)
     lan.partition(splits_lan=False)
     lan.start(0)

@@ -1,4 +1,4 @@
-"""A wait follows the leases that were granted, and the timer the terms that the missing server had."""
+"""A wait follows the leases that were granted."""
 
 from dataclasses import replace
 
@@ -23,6 +23,7 @@ SIZE = 30
 
 
 def pair(lease_s=SHORT_S, **settings):
+    settings.setdefault("peer_down_after_s", 2 * lease_s + 100)
     return VirtualLan(pool=Pool(0x0A000080, 27, 8), lease_time_s=lease_s, **settings)
 
 
@@ -115,6 +116,7 @@ def test_a_lease_is_listed_at_its_former_length_until_the_second_shorter_renewal
 def test_the_status_names_when_a_dead_partners_unclaimed_blocks_open(raised_s, elsewhere_s):
     other = Subnet(Network(0x0A090000, 24), profile=Profile(lease_time_s=elsewhere_s))
     lan = VirtualLan(pool=Pool(0x0A000080, 26, 4), lease_time_s=SHORT_S, policy=Policy(subnets=(other,)))
+    lan.reconfigure(peer_down_after_s=2 * SHORT_S + 100)
     lan.kill(1)
     set_lease_time(lan, raised_s)
     lan.run_for(2 * SHORT_S - 200)
@@ -287,15 +289,15 @@ def test_a_lease_time_that_was_raised_after_the_loss_of_a_store_prolongs_no_wait
     assert len(lan.arrive(SIZE)) == SIZE
 
 
-def test_a_forecast_names_the_timer_of_its_subnet_and_the_status_that_of_the_longest_lease():
+def test_a_timer_takes_over_everywhere_at_once_whatever_the_lease_times():
     phones = ClientClass("phones", mac_prefixes=(b"\4",), profile=Profile(lease_time_s=WEEK_S))
     lan = pair(policy=Policy(classes=(phones,)))
     lan.arrive(10)
     lan.kill(1)
     inspect = lan.nodes[0].inspect
     (partner,) = inspect.redundancy(lan.now).peers
-    assert partner.ends_s > WEEK_S
     ends_s = inspect.forecast.of_release(lan.held[1], lan.now).timer_s
+    assert partner.ends_s == ends_s < 2 * SHORT_S + 100
     lan.run_for(ends_s - 1)
     assert not inspect.redundancy(lan.now).waits
     lan.run_for(2)

@@ -16,13 +16,14 @@ from support.failover_steps import KEPT, LEAD_S, LONG_S, POOL, SIZE, fills_the_r
 from support.virtual_lan import VirtualLan
 from support.watched_lan import WatchedLan
 
-AUTO = None
+TIMER = "timer"  # the operator has set about two lease times
+DEFAULT = None
 
 # Each server, lease time and mode is paired with each value of the other two.
-SETUPS = [(0, 300, AUTO), (1, LONG_S, AUTO), (1, 300, NEVER), (0, LONG_S, NEVER)]
+SETUPS = [(0, 300, TIMER), (1, LONG_S, TIMER), (1, 300, DEFAULT), (0, LONG_S, DEFAULT)]
 every_setup = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS)
-auto_setups = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS[:2])
-never_setups = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS[2:])
+timer_setups = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS[:2])
+default_setups = pytest.mark.parametrize(("a", "lease_s", "mode"), SETUPS[2:])
 
 
 @pytest.fixture
@@ -33,7 +34,8 @@ def servers():
 @pytest.fixture
 def lan(lease_s, mode, servers):
     heartbeat_s = 15 if lease_s < LONG_S else 120
-    return VirtualLan(servers, pool=POOL, lease_time_s=lease_s, peer_down_after_s=mode, heartbeat_s=heartbeat_s)
+    timer_s = 2 * lease_s + 100 if mode == TIMER else None
+    return VirtualLan(servers, pool=POOL, lease_time_s=lease_s, peer_down_after_s=timer_s, heartbeat_s=heartbeat_s)
 
 
 # --- a clean stop -----------------------------------------------------------------------------------
@@ -260,7 +262,7 @@ def test_a_server_that_cannot_commit_is_no_worse_than_a_dead_one(lan, a, lease_s
     assert len(lan.arrive(20)) == 20
     notice(lan)
     assert lan.phases(1 - a) == ["interrupted"]
-    if mode == NEVER:
+    if mode == DEFAULT:
         lan.declare_down(a, at=1 - a)
     assert lan.keep_renewing(staying, 3.5 * lease_s + 200) == {lease_s}
     assert lan.phases(1 - a) == ["partner-down"]
@@ -323,6 +325,7 @@ def test_clients_of_a_partition_keep_their_addresses_when_their_server_dies(lan,
     assert len(unknown) == 18
     lan.kill(a)
     lan.run_for(2 * lan.nodes[a].config.heartbeat_s)  # until its beacons are missed
+    lan.declare_down(a, at=1 - a)
     assert 0 not in lan.renew(unknown)
     lan.arrive(SIZE)
     lan.partition(False)
@@ -331,7 +334,7 @@ def test_clients_of_a_partition_keep_their_addresses_when_their_server_dies(lan,
 
 
 @pytest.mark.slow
-@never_setups
+@default_setups
 def test_clients_that_cross_a_partition_cause_no_duplicate(lan, a, lease_s):
     lan.partition()
     crossing = lan.arrive(10, at=a)
@@ -348,7 +351,7 @@ def test_clients_that_cross_a_partition_cause_no_duplicate(lan, a, lease_s):
 
 
 @pytest.mark.first_case_quick
-@auto_setups
+@timer_setups
 @pytest.mark.parametrize("crashes", [False, True])
 def test_restarts_of_the_survivor_do_not_reset_the_timer(lan, a, lease_s, crashes):
     staying = lan.arrive(4)
@@ -516,7 +519,7 @@ def test_end_wait_ends_the_wait_of_a_stopped_server_whose_partner_is_gone(lan, a
 
 
 @pytest.mark.first_case_quick
-@auto_setups
+@timer_setups
 def test_a_server_that_was_unplugged_beyond_the_timer_meets_its_partner_before_it_offers(lan, a, lease_s):
     lan.arrive(4)
     lan.partition()
@@ -542,7 +545,8 @@ def test_a_server_that_returns_alone_believes_no_client_about_an_address_in_use(
     for client in clients[::6]:
         reply = lan.exchange(kind, 1000 + client, options=[(50, lan.held[client])])
         assert reply is None or reply.yiaddr != lan.held[client]
-        assert lan.renew([client]) != {0}
+    lan.declare_down(0, at=1)
+    assert 0 not in lan.renew(clients[::6])
 
 
 @pytest.mark.parametrize("user", ["another", "itself"])
@@ -597,6 +601,8 @@ def test_a_stopped_server_that_returns_alone_refuses_no_lease_of_its_partner():
     lan.stopped.add(1)
     lan.start(0)
     lan.run_for(20)
+    assert lan.exchange(c.REQUEST, client, ciaddr=lan.held[client]) is None
+    lan.declare_down(1, at=0)
     assert 0 not in lan.renew([client])
 
 
@@ -619,7 +625,7 @@ def test_crashes_in_turn_prolong_a_lease_by_one_slack_at_most():
         lan.run_for(wait_s)
         lan.start(1)
     lan.run_for(2000)
-    assert lan.disks[0].leases[lan.held[client]].state == "expired"
+    assert lan.nodes[0].inspect.record(lan.held[client]).state == "expired"
 
 
 def test_a_server_that_was_stopped_learns_the_renewals_that_it_missed():

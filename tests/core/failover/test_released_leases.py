@@ -8,7 +8,6 @@ from functools import partial
 import pytest
 
 from ddhcp.core import events as e
-from ddhcp.core.config import NEVER
 from ddhcp.dhcp import constants as c
 from support.short_leases import suspend_and_resume
 from support.virtual_lan import FIRST_SERVER, LEASE_S, VirtualLan
@@ -85,11 +84,10 @@ def test_leases_from_before_an_upgrade_are_freed_like_the_others():
     assert len(lan.arrive(126)) == 126
 
 
-@pytest.mark.parametrize(("settings", "splits_lan"), [({"peer_down_after_s": NEVER}, True), ({}, False)])
-def test_peer_down_frees_no_released_address_that_the_partner_can_have_granted_again(settings, splits_lan):
-    lan = VirtualLan(**settings)
+def test_peer_down_frees_no_address_that_was_released_while_the_partner_was_heard():
+    lan = VirtualLan()
     (client,) = lan.arrive(1, at=0)
-    lan.partition(splits_lan=splits_lan)
+    lan.partition(splits_lan=False)
     lan.run_for(100)
     lan.give_back(client, at=0)
     assert lan.reboot([client], at=1) == {LEASE_S}

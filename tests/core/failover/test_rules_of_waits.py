@@ -236,7 +236,7 @@ def test_a_reservation_waits_for_the_lost_stores_that_never_had_it(fields, wait)
         ({}, {}, RENEWALS),
         ({"since": NOW + 20}, {}, RENEWALS),
         ({"since": NOW + 21}, {}, None),
-        ({"since": NOW + 21}, {"deaf_since": NOW}, RENEWALS),
+        ({"since": NOW + 21}, {"beacon_rank": AFTER_DECLARATION}, RENEWALS),
         ({"ending": NOT_ENDING.released(NOW)}, {}, RENEWALS),
         ({"ending": NOT_ENDING.released(NOW + 1)}, {}, None),
         ({"ending": NOT_ENDING.released(NOW + 1).doubted()}, {}, RENEWALS),

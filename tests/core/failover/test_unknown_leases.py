@@ -61,6 +61,9 @@ def test_only_the_senior_survivor_believes_a_client():
     lan.partition()
     (client,) = lan.arrive(1, at=2)
     lan.kill(2)
+    assert lan.renew([client]) == {0}
+    for at in (0, 1):
+        lan.declare_down(2, at)
     assert sorted(lan.renew([client], at) != {0} for at in (0, 1)) == [False, True]
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from ddhcp.console.durations import read_seconds
 from ddhcp.core import Pool, dotted
-from ddhcp.core.config import NEVER
 from ddhcp.core.policy import Policy
+from ddhcp.daemon.api.arguments import RequestError
 from support.dhcp6 import PD
 from support.lived_in.network import HOME, newcomer
 from support.lived_in.virtual import lived_in  # noqa: F401
@@ -30,6 +30,7 @@ OUTSIDE, INSIDE = "10.0.0.20", "10.0.0.150"
 OLD, NEW = 800, 801
 OUTAGES = ["none", "dead", "stopped", "down"]
 FEW_SECONDS = 5
+TIMER_S = 4 * 3600
 SLACK_S = 65  # printed times are rounded up to two units
 
 
@@ -122,14 +123,14 @@ def site(tmp_path, monkeypatch, timer):
         site = Site(tmp_path, monkeypatch, resources, **settings)
         site.attic.ask("config-apply", toml=SITE)
         site.pass_time(20)
-        assert site.nodes[0].inspect.redundancy(site.now).is_strict == (timer == NEVER)
+        assert site.nodes[0].inspect.redundancy(site.now).is_strict == (timer is None)
         yield site
 
 
 def in_outages(*outages):
-    """Run a test in these outages with the timer, and beside a dead partner with "never" too."""
+    """Run a test in these outages by default, and beside a dead partner with a timer too."""
     cases = [pytest.param(each, None, id=each) for each in outages]
-    return pytest.mark.parametrize(("outage", "timer"), [*cases, pytest.param("dead", NEVER, id="dead-never")])
+    return pytest.mark.parametrize(("outage", "timer"), [*cases, pytest.param("dead", TIMER_S, id="dead-timer")])
 
 
 @pytest.mark.slow
@@ -316,6 +317,7 @@ def test_the_advice_works_after_a_join_beside_a_dead_server(lived_in, number):  
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("timer", [TIMER_S])
 def test_without_a_command_the_timer_ends_the_delay(site):
     site.suffer("dead")
     host, address, warning = next((n, x, said) for n, x in enumerate(site.free(), 900) if (said := site.reserve(n, x)))
@@ -323,6 +325,15 @@ def test_without_a_command_the_timer_ends_the_delay(site):
     assert site.gets(host) != address
     site.run_for(2 * SLACK_S + seconds(warning))
     assert site.gets(host) == address
+
+
+def test_a_delegated_length_is_not_changed_behind_a_missing_partner(site):
+    site.suffer("dead")
+    site.attic.ask("config-apply", toml=SITE.replace("1000::/48", "2000::/48").replace("56", "60"), dry_run=True)
+    with pytest.raises(RequestError, match="cellar may still delegate prefixes of the former length"):
+        site.attic.ask("config-apply", toml=SITE.replace("56", "60"))
+    site.attic.ask("peer-down", node="cellar")
+    assert site.attic.ask("config-apply", toml=SITE.replace("56", "60"))["counts"]["changed"] == 1
 
 
 def test_a_partner_that_runs_is_not_to_be_declared_down(site):
@@ -338,7 +349,6 @@ def test_a_partner_that_runs_is_not_to_be_declared_down(site):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("timer", [NEVER])
 def test_every_way_to_edit_prints_the_advice(site, tmp_path):
     address = site.unplug(*site.arrive(1))
     site.suffer("dead")

@@ -186,7 +186,7 @@ class Waits(Component):
             if replicas.has_live(member.node):  # it is back
                 loss = Loss(member.lost_at, lacks_copy=lacks_copy)
             else:
-                loss = self._losses.by_timer(member.node, member.lost_at, lacks_copy=lacks_copy)
+                loss = self._losses.of_removed_member(member.node, member.lost_at, lacks_copy=lacks_copy)
             waits.append(self._for_store(self._store_of_loss(replicas, member.node), loss, index, lease))
             for row in ledger.lost_stores(member.node):
                 waits.append(self._for_store(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))

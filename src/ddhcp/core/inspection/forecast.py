@@ -217,7 +217,7 @@ class ForecastInspection(Component):
 
     def _needs_allocator(self, address: Address, host: Reservation | None, now: float) -> bool:
         """Return whether only an address's allocator may bind it, since some server may treat it as dynamic."""
-        if not self._leases.plan.is_in_ranges(address):
+        if not self._authority.may_be_in_ranges(address):
             return False
         if host is None:
             return True

@@ -162,16 +162,9 @@ class FailoverTimes:
         return max([terms.longest_s(key, at) for row in rows for terms in self._terms_of(row) for key in keys])
 
     def timer_term_s(self, missing: Peer, index: BlockIndex | None) -> int:
-        """Return the lease time that a missing server had: the default in a block, or for None its longest anywhere."""
-        seconds = self._last_terms_of(missing)
+        """Return the lease time that a missing mesh node had: the default in a block, or for None its longest."""
+        seconds = missing.terms or self._configured.seconds
         return max([seconds_at(seconds, key) for key in self._keys_in(LONGEST if index is None else DEFAULT, index)])
-
-    def _last_terms_of(self, missing: Peer) -> Seconds:
-        """Return a missing server's terms. If it sent none, assume this node's terms from when it was last heard."""
-        row = self._ledger.present(missing.address)
-        if row is not None and DEFAULT in row.terms.seconds:
-            return row.terms.seconds
-        return missing.terms or self._configured.seconds
 
     # --- this node's terms ------------------------------------------------------------------------
 

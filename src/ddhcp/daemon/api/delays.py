@@ -45,7 +45,6 @@ class Effects:
 
     reserved: Mapping[Address, Reservation]  # the addresses that are newly reserved, or for another host
     ends_reservation: bool  # an address is no longer reserved for the host that had it
-    changes_prefix_length: bool  # of delegated prefixes
     raises_times: bool  # a lease time or the lead time becomes longer
     added: AddressSet  # the addresses that are new in the ranges
 
@@ -73,7 +72,6 @@ def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
     return Effects(
         reserved=reserved,
         ends_reservation=removes_reservation or reassigns_reservation,
-        changes_prefix_length=_changes_prefix_length(before.policy, after.policy),
         raises_times=raises_times,
         added=added,
     )
@@ -137,17 +135,6 @@ def _added(before: AddressPlan, after: AddressPlan) -> AddressSet:
     return AddressSet(gap for span in spans for gap in known.gaps(*span))
 
 
-def _changes_prefix_length(before: Policy, after: Policy) -> bool:
-    """Return whether a new prefix pool overlaps a former one with another delegated length."""
-    old = {pool for subnet in before.subnets6 for pool in subnet.prefix_pools}
-    new = {pool for subnet in after.subnets6 for pool in subnet.prefix_pools}
-    return any(
-        removed.length != added.length and removed.prefix.overlaps(added.prefix)
-        for removed in old - new
-        for added in new - old
-    )
-
-
 def edit_warning(node: Node, effects: Effects, silent: Container[str | None], now: float) -> str:
     """Return the field ``warning`` of an edit's reply; empty if the whole edit takes effect at once.
 
@@ -164,10 +151,9 @@ def edit_warning(node: Node, effects: Effects, silent: Container[str | None], no
         sentences.append(_raised_times(absent))
     if effects.raises_times:
         sentences += _raised_times_in_mesh(node, silent, now)
-    if absent and (effects.changes_prefix_length or effects.ends_reservation):
-        missed = "length of prefixes" if effects.changes_prefix_length else "reservations"
+    if absent and effects.ends_reservation:
         sentences.append(
-            f"{labels(absent)} will go by the earlier {missed} until contact returns, and may lease an address "
+            f"{labels(absent)} will go by the earlier reservations until contact returns, and may lease an address "
             "twice. Do not let it serve without this server."
         )
     if unconfirming and (effects.reserved or effects.added.spans or effects.raises_times):

@@ -1,0 +1,251 @@
+"""By default a split of any length gives no address twice, and a survivor serves without an operator."""
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import events as e
+from ddhcp.core.bindings.regulars import KEPT_FOR_S, REGULAR_AFTER_S
+from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet
+from ddhcp.dhcp import constants as c
+from support.failover_steps import LEAD_S, either, notice
+from support.virtual_lan import VirtualLan, mac
+from support.watched_lan import WatchedLan
+
+HOUR_S = 3600
+SIZE = 30
+EXPIRED_S = HOUR_S + 300
+STRANGER = 999
+
+
+def site(kind=VirtualLan, **settings):
+    return kind(**{"pool": Pool(0x0A000080, 27, 8), "lease_time_s": HOUR_S, "heartbeat_s": 120, **settings})
+
+
+def split(lan):
+    lan.partition()
+    notice(lan)
+
+
+def let_leases_end(lan):
+    lan.run_for(LEAD_S + 60)
+
+
+def regulars(lan, count):
+    """Let devices stay for a working day, and leave."""
+    devices = lan.arrive(count)
+    lan.keep_renewing(devices, REGULAR_AFTER_S + HOUR_S)
+    lan.run_for(EXPIRED_S)
+    return devices
+
+
+def are_served_at(lan, devices, at):
+    had = {device: lan.held[device] for device in devices}
+    return all(lan.boot(device, at) and lan.held[device] == had[device] for device in devices)
+
+
+# --- no duplicate -----------------------------------------------------------------------------------
+
+
+def test_partners_do_not_declare_each_other_down():
+    lan = site()
+    lan.arrive(4)
+    split(lan)
+    lan.run_for(12 * HOUR_S)
+    assert (lan.phases(0), lan.phases(1)) == (["interrupted"], ["interrupted"])
+    assert len(lan.arrive(SIZE, at=0)) + len(lan.arrive(SIZE, at=1)) == SIZE - 4
+
+
+@either
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_device_that_changes_sides_is_not_believed(a, b, restarts):
+    lan = site()
+    split(lan)
+    (roamer,) = lan.arrive(1, at=a)
+    if restarts:
+        lan.kill(b)
+        lan.forget_absence(b)
+        lan.start(b)
+        lan.run_for(120)
+    assert lan.renew([roamer], at=b) == lan.reboot([roamer], at=b) == {0}
+    left = lan.held[roamer]
+    assert lan.exchange(c.DISCOVER, roamer, b, options=[(50, left)]).yiaddr != left
+
+
+def test_a_server_that_is_back_in_a_split_gives_no_stranger_a_lease_that_has_ended_there():
+    lan = site()
+    (resident,) = lan.arrive(1)
+    lan.run_for(30)
+    split(lan)
+    lan.kill(1)
+    lan.keep_renewing([resident], 2 * HOUR_S, at=0)
+    lan.start(1)
+    lan.run_for(120)
+    lan.held[STRANGER] = lan.held[resident]
+    assert lan.renew([STRANGER], at=1) == {0}
+
+
+def test_an_address_that_leaves_the_range_in_a_split_goes_to_no_host_while_the_partner_leases_it():
+    def policy(last, *hosts):
+        subnet = Subnet(Network(0x0A000000, 24), ranges=(AddressRange(0x0A000081, last),))
+        return Policy(subnets=(subnet,), reservations=hosts)
+
+    lan = site(policy=policy(0x0A00009E))
+    split(lan)
+    taken = max(lan.held[device] for device in lan.arrive(SIZE, at=1))
+    lan.reconfigure([0], policy=policy(0x0A000081))
+    lan.reconfigure([0], policy=policy(0x0A000081, Reservation((mac(STRANGER),), address=taken)))
+    lan.run_for(20)
+    lan.boot(STRANGER, at=0)
+    assert lan.held.get(STRANGER) != taken
+
+
+# --- a survivor reuses what it has leased alone -----------------------------------------------------
+
+
+def crash(lan):
+    lan.start(0)
+
+
+def restart(lan):
+    lan.stop(0)
+    lan.start(0)
+
+
+def step_the_clock(lan):
+    lan.feed(0, e.ClockStoodStill(60.0))
+    lan.run_for(20)
+
+
+@pytest.mark.parametrize("mishap", [lambda lan: None, crash, restart, step_the_clock])
+def test_a_survivor_reuses_its_addresses(mishap):
+    lan = site()
+    lan.kill(1)
+    share = len(lan.arrive(SIZE))
+    mishap(lan)
+    lan.run_for(HOUR_S)
+    assert len(lan.arrive(SIZE)) == share >= SIZE / 3
+
+
+def test_a_survivor_reuses_an_address_that_it_has_found_in_use():
+    lan = site(WatchedLan)
+    lan.kill(1)
+    lan.users = dict.fromkeys(range(0x0A000081, 0x0A00009F), STRANGER)
+    assert not lan.arrive(1)
+    assert lan.logged("address-in-use")
+    lan.users = {}
+    lan.run_for(lan.nodes[0].config.policy.conflicts.probation_s + HOUR_S)
+    assert not [row for row in lan.disks[0].leases.values() if row.state == "declined"]
+
+
+@pytest.mark.parametrize("is_ack_lost", [False, True])
+def test_a_lease_that_the_partner_may_have_stored_is_not_reused_after_a_restart(is_ack_lost):
+    lan = site()
+    split(lan)
+    (device,) = lan.arrive(1, at=0)
+    lan.cut = lambda sender, receiver: is_ack_lost and sender == 1 and bool(lan.storing(lan.held[device])[1:])
+    lan.run_for(140)
+    assert lan.storing(lan.held[device]) == [0, 1]
+    split(lan)
+    lan.start(0)
+    lan.keep_renewing([device], 2 * HOUR_S, at=1)
+    assert lan.held[device] not in {lan.held[each] for each in lan.arrive(SIZE, at=0)}
+
+
+def test_a_partner_that_has_declared_this_server_down_may_have_believed_its_clients():
+    lan = site()
+    split(lan)
+    (roamer,) = lan.arrive(1, at=0)
+    lan.declare_down(0, at=1)
+    assert lan.renew([roamer], at=1) != {0}
+    lan.partition(splits_lan=False)
+    lan.run_for(2 * LEAD_S)
+    assert lan.nodes[0].inspect.record(lan.held[roamer]).state == "kept"
+
+
+# --- regulars ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.first_case_quick
+@either
+def test_either_side_serves_all_regulars_after_a_weekend(a, b):
+    lan = site(heartbeat_s=HOUR_S, lead_time_s=HOUR_S)
+    devices = regulars(lan, 22)
+    lan.run_for(2 * 86400)
+    split(lan)
+    assert are_served_at(lan, devices, a)
+    assert lan.arrive(1, at=b)
+
+
+def test_a_device_that_comes_daily_for_an_hour_is_a_regular():
+    lan = site()
+    devices = lan.arrive(22)
+    lan.run_for(EXPIRED_S)
+    assert are_served_at(lan, devices, None)
+    lan.run_for(EXPIRED_S)
+    split(lan)
+    assert are_served_at(lan, devices, 0)
+
+
+def test_visitors_leave_their_addresses_to_the_survivor():
+    lan = site()
+    lan.keep_renewing(lan.arrive(20), 2 * HOUR_S)
+    lan.run_for(EXPIRED_S)
+    split(lan)
+    assert len(lan.arrive(SIZE, at=0)) + len(lan.arrive(SIZE, at=1)) == SIZE
+
+
+def test_an_absent_regular_is_shown_and_counted_as_expired_until_its_binding_ends():
+    lan = site(heartbeat_s=HOUR_S, lead_time_s=HOUR_S)
+    address = lan.held[regulars(lan, 1)[0]]
+    for node in lan.nodes:
+        assert node.inspect.record(address).state == "expired"
+        assert [(room.used, room.free) for room in node.subnets.room.ipv4(lan.now)] == [(0, SIZE)]
+    assert lan.disks[0].leases[address].state != "expired"
+    lan.run_for(KEPT_FOR_S)
+    assert [disk.leases[address].state for disk in lan.disks] == ["expired", "expired"]
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("at", [None, 0, 1])
+def test_absent_regulars_keep_no_new_device_waiting(at):
+    lan = site()
+    regulars(lan, 20)
+    assert len(lan.arrive(SIZE, at)) == SIZE
+
+
+def test_a_reservation_takes_an_absent_regulars_address_at_once():
+    lan = site()
+    address = lan.held[regulars(lan, 1)[0]]
+    lan.reconfigure(policy=Policy(reservations=(Reservation((mac(STRANGER),), address=address),)))
+    lan.run_for(6)
+    assert lan.boot(STRANGER)
+    assert lan.held[STRANGER] == address
+
+
+def test_peer_down_frees_the_addresses_of_absent_regulars_after_the_lead_time():
+    lan = site()
+    regulars(lan, 20)
+    lan.run_for(300)
+    split(lan)
+    returned = lan.held[1]
+    assert lan.boot(1, at=1) == LEAD_S
+    lan.kill(1)
+    lan.run_for(60)
+    lan.renew([1], at=0)
+    lan.declare_down(1, at=0)
+    assert returned not in {lan.held[each] for each in lan.arrive(2)}
+    let_leases_end(lan)
+    assert len(lan.arrive(SIZE)) >= SIZE - 2
+
+
+def test_peer_down_waits_for_a_lease_that_expired_only_after_the_split():
+    lan = site()
+    (device,) = lan.arrive(1)
+    lan.run_for(300)
+    split(lan)
+    lan.run_for(EXPIRED_S)
+    assert lan.boot(device, at=1) == HOUR_S
+    lan.kill(1)
+    lan.declare_down(1, at=0)
+    let_leases_end(lan)
+    assert len(lan.arrive(SIZE)) == SIZE - 1
