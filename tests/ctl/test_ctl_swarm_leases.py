@@ -122,7 +122,7 @@ def test_an_import_names_the_cells_that_it_leaves_out(run: Run, daemon: Daemon, 
         },
     )
     assert "Cells left out: 'my pi' in row 2." in run("reserve", "--import", str(sheet))[1]
-    assert json.loads(run("reserve", "--import", str(sheet), "--json")[1])["ignored_cells"] == ["'ignore' in row 1"]
+    assert json.loads(run("reserve", "--import", str(sheet), "--json")[1])["ignored_cells"] == ["'my pi' in row 2"]
 
 
 def test_nodes_that_did_not_answer_are_named(run: Run, daemon: Daemon) -> None:  # noqa: F811
