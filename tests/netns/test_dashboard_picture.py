@@ -104,6 +104,7 @@ def test_only_a_later_renewal_moves_a_device(stage):
     expect(events).to_have_text(["mast-1 → mast-2, got 10.0.0.9", "new at mast-3, got 10.0.0.11"])
     expect(stage.tile(1).locator(".mono")).to_have_text(["10.0.0.0", "10.0.0.1", "10.0.0.2"])
     expect(stage.tile(3)).to_contain_text("<b>guest")
+    expect(stage.tile(3).get_by_role("link").first).to_have_attribute("href", "#/devices?node=mast-3")
     expect(stage.page.locator("#device-total")).to_have_text("6 devices")
     assert "islander" not in stage.page.evaluate("JSON.stringify([localStorage, sessionStorage])")
 

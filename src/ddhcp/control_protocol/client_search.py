@@ -15,12 +15,13 @@ from typing import Any
 from .client_ids import identifiers_of, mac_within, read_forms, read_identifier
 from .ipv6_subjects import read_duid, read_prefix
 from .lease_counts import ENDED_STATES
-from .vendors import vendor_of
+from .vendors import vendor_of, vendor_text
 
 Row = dict[str, Any]
 
-_SEARCHED = ("address", "hostname", "label", "mac", "maker", "node", "at", "lessor")
+_SEARCHED = ("address", "hostname", "label", "mac", "node", "at", "lessor")
 _SEARCHED_BY_NAME = tuple(name for name in _SEARCHED if name != "address")
+_IPV4 = re.compile(r"[0-9]{1,3}(\.[0-9]{1,3}){3}")
 _PART_OF_IPV4 = re.compile(r"[0-9]{0,3}(\.[0-9]{0,3})+")
 # Letters that Unicode does not split into a base letter and a mark, and the apostrophe of phones' keyboards.
 _UNDECOMPOSED = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "ħ": "h", "ı": "i", "æ": "ae", "œ": "oe", "’": "'"})
@@ -98,10 +99,14 @@ def _word_matcher(word: str) -> Callable[[Row], bool]:
     # Many IPv6 addresses contain a short name such as "c1" by chance.
     is_short_name = len(wanted) < 4 and wanted.isalnum() and not wanted.isdigit()
     searched6 = _SEARCHED_BY_NAME if is_short_name else _SEARCHED
+    # 10.0.0.1 must not find 10.0.0.15.
+    whole_address = re.compile(rf"(?<![0-9]){re.escape(word)}(?![0-9])") if _IPV4.fullmatch(word) else None
 
     def matches(row: Row) -> bool:
         searched = searched6 if "duid" in row else _SEARCHED
-        if wanted in folded("\n".join(filter(None, map(row.get, searched)))):
+        vendor = vendor_text(row.get("mac"), row.get("maker"))
+        texts = folded("\n".join(filter(None, (*map(row.get, searched), vendor))))
+        if whole_address.search(texts) if whole_address else wanted in texts:
             return True
         if forms and "client_id" in row and not forms.isdisjoint(identifiers_of(row)):
             return True

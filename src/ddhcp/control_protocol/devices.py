@@ -15,12 +15,12 @@ import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from . import client_ids
 from .client_ids import Row
 from .lease_counts import ENDED_STATES
-from .vendors import vendor_of
+from .vendors import vendor_of, vendor_text
 
 Object = dict[str, Any]
 R = TypeVar("R", bound=Row)
@@ -91,7 +91,7 @@ class Device:
     reserved_as: list[str] = field(default_factory=list)
     denial: Object | None = None
     refusal: Object | None = None
-    unseen: Object | None = None  # the identifiers of a device that is only asked about
+    unseen: Object | None = None  # the identifiers and the label of a device, beside any other rows
 
     @property
     def current(self) -> list[Object]:
@@ -140,6 +140,9 @@ class Device:
 
     @property
     def is_denied(self) -> bool:
+        """Whether it gets no renewal. The core has marked such leases; without one, its entries tell."""
+        if leases := running(self.leases):
+            return any("denied" in lease for lease in leases)
         return self.denial is not None or any(each["deny"] for each in self.hosts)
 
     @property
@@ -199,12 +202,15 @@ class Device:
         return min((each["heard_ago_s"] for each in heard if each["heard_ago_s"] is not None), default=None)
 
     def as_json(self) -> Object:
+        mac = cast("str | None", self.mac)
+        maker = cast("str | None", self.first("maker")) or (mac and vendor_of(mac))
         return {
             "id": self.id,
             **{name: self.first(name) for name in ("label", "hostname", "node", "why_not")},
             "duid": self.duid,
-            "mac": self.mac,
-            "maker": self.first("maker") or (self.mac and vendor_of(str(self.mac))),
+            "mac": mac,
+            "maker": maker,
+            "vendor": vendor_text(mac, maker),
             "state": self.state,
             "identifier": self.identifier(),
             "reserved_as": self.reserved_as,
@@ -240,7 +246,10 @@ class Devices:
                 self._main_user_of(host["mac"]).hosts += rows
         for denial in reservations["denied"]:
             for device in self._users_of(denial["mac"]):
-                device.denial = denial | {"hostname": denial["name"]}
+                device.denial = denial | {"hostname": denial["name"], "maker": vendor_of(denial["mac"])}
+        for mac, label in reservations["labels"].items():
+            for device in self._users_of(mac) if label else ():
+                device.unseen = {"mac": mac, "maker": vendor_of(mac), "label": label}
         for refusal in refusals:
             self._device_of_refusal(refusal).add_refusal(refusal)
 
@@ -318,6 +327,11 @@ class Devices:
             mac = key if key in host["macs"] else None
             self._device(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
             self._device(key).reserved_as.append(identifier)
+            # A refusal may be all else that is known of the device.
+            for client_id in host["client_ids"]:
+                self._by_identifier.setdefault(client_ids.PREFIX + client_id, self._device(key))
+            if host["called"]:
+                self._by_called.setdefault(host["called"][0], self._device(key))
 
     def _matches_of(self, host: Object) -> dict[str, str]:
         """Return, by device id, the identifier by which a reservation matches that device.
@@ -346,10 +360,11 @@ class Devices:
         return matched
 
     def _device_of_refusal(self, refusal: Object) -> Device:
-        """Return the device of a refusal.
-
-        A refusal records no client identifier. So among devices that share a MAC address, the host name decides.
-        """
+        """Return the device of a refusal. Without a client identifier, the host name tells those of one MAC apart."""
+        if called := self._by_called.get(refusal.get("called")):
+            return called
+        if identified := self._by_identifier.get(client_ids.id_text(bytes.fromhex(refusal.get("client_id", "")))):
+            return identified
         mac = refusal["mac"]
         if mac and refusal["duid"]:
             return self._main_user_of(mac)

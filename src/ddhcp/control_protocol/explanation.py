@@ -145,7 +145,7 @@ def with_location(
         refuted += explained.get("if_nowhere6", ())
     reasons = [reason for reason in explained["because"] if reason not in refuted]
     denial = [reason for reason in reasons if reason == explained.get("denial")]  # it matters more than a lease
-    # The daemon's own sentence covers only a denial by MAC address.
+    # The daemon's own sentence covers only the leases that it stores.
     denial = denial or [f"{_client_name(row)} is denied: it gets no renewal." for row in current if "denied" in row][:1]
     because = [*denial, *locations, *(reason for reason in reasons if reason not in denial)]
     if "dns" in explained:

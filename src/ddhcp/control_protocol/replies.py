@@ -525,6 +525,7 @@ class Period(TypedDict):
     ended_at: Annotated[int | None, "Unix time; null if no end was recorded"]
     node: Annotated[str | None, "Node that served the client"]
     hostname: Annotated[str | None, "The client's host name"]
+    label: NotRequired[Annotated[str, "The device's present label"]]
     circuit_id: Annotated[str | None, "The relay's circuit ID, as text or in hexadecimal"]
     remote_id: Annotated[str | None, "The relay's remote ID, as text or in hexadecimal"]
 
@@ -645,6 +646,8 @@ class Refusal(TypedDict):
     mac: str | None
     duid: Annotated[str | None, "Null for DHCPv4"]
     hostname: Annotated[str | None, "Untrusted text"]
+    client_id: NotRequired[Annotated[str, "The client identifier that it has sent, in hexadecimal"]]
+    called: NotRequired[Annotated[str, "The name by which its reservation knows it"]]
     network: Annotated[str | None, "The subnet in which the device asked, if that is known"]
     reason: Annotated[str, "As in the log, such as no-reservation"]
     why: str
@@ -1037,4 +1040,5 @@ class DeniedDevice(TypedDict):
 class Reservations(Hosts, SharedHosts, Held):
     left_out: Count
     denied: list[DeniedDevice]
+    labels: NotRequired[Annotated[dict[str, str], 'On request: labels outside reservations by MAC address, or ""']]
     next: Annotated[int | None, 'Value of "skip" for the next page']

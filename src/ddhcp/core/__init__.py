@@ -28,6 +28,7 @@ Each of these questions has one owner:
 * whether a peer is a partner: ``membership/layout.py``
 * how long a lease is, and why: ``LeaseTimes.length`` in ``bindings/lease_time.py``
 * whether a client's lease ends before its record does, for people: ``Lease.client_end`` in ``state/lease.py``
+* whether a client is denied, for people: ``inspection/clients.py``, which asks the rules that serve it
 * which server has served a client: ``Inspection.server_of``
 * how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
 * how long an expired binding waits for its client: ``bindings/regulars.py``

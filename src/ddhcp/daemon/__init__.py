@@ -12,7 +12,7 @@ The layers, from the highest to the lowest:
 * ``history/``: recording and querying the lease history
 * ``api/``: management commands
 * ``health/``: findings (faults that the status reports), the status and ``check``
-* ``rows.py``: leases, blocks and peers as the API shows them
+* ``rows.py``, ``reply_details.py``: leases, blocks, peers and replies as the API and the log show them
 * ``cluster/``: management traffic between daemons
 * ``kept_defaults.py``: the router and DNS servers that a server has found, if none are configured
 * ``config_review.py``, ``left_behind.py``: warnings about a valid configuration, and about a move to another network

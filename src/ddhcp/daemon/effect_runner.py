@@ -51,6 +51,7 @@ class EffectRunner(Outbox):
     * ``report`` logs an exception from the node.
     * ``listeners`` see every hook call, even without a hook command.
     * ``on_memo`` receives the management messages ("memos") of peers.
+    * ``log_reply`` sees each DHCPv4 reply while the log is at the level DEBUG.
     * ``on_rows`` may add to a batch of store rows, and ``row_listeners`` see each row, even without a store.
     * ``on_history_loss`` is told what a damaged store has cost the lease history.
     * ``handling`` measures the time to process a DHCP message, without the commit.
@@ -82,6 +83,7 @@ class EffectRunner(Outbox):
         self._withheld = 0  # replies dropped since the failure was last logged
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
+        self.log_reply: Callable[[f.SendDhcp], None] = lambda effect: None
         self.on_rows: Callable[[list[f.StoreEffect]], None] = lambda rows: None
         self.on_history_loss: Callable[[str], None] = lambda loss: None
         self.row_listeners: list[Callable[[f.StoreEffect], None]] = []
@@ -114,6 +116,8 @@ class EffectRunner(Outbox):
 
     def send(self, effect: f.Effect, now: float) -> None:
         self.transmit(effect, now)
+        if self._log.is_debug and isinstance(effect, f.SendDhcp):
+            self.log_reply(effect)
 
     def store(self, effect: f.StoreEffect) -> None:
         super().store(effect)

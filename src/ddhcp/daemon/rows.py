@@ -130,6 +130,7 @@ def lease_row(
     inspect: Inspection,
     client_end: float | None = None,
     called_host: Reservation | None = None,
+    is_denied: bool = False,
 ) -> replies.AnyLease:
     """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
 
@@ -161,6 +162,8 @@ def lease_row(
     }
     if called_host is not None:
         fields["called"] = called_text(called_host)
+    if is_denied and fields["state"] == "leased":
+        fields["denied"] = True
     if client_end is not None:
         fields["held_s"] = fields["expires_in_s"]
         fields["expires_in_s"] = math.ceil(client_end - now)

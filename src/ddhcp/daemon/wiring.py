@@ -56,6 +56,7 @@ from .names.leases import LocalLeases
 from .optional_parts import OptionalParts
 from .process.sd_notify import ServiceManager
 from .reload import Change, Reloader, ReloadRunner
+from .reply_details import log_reply
 from .runtime.background_task import BackgroundTasks
 from .runtime.deferred import Deferred
 from .runtime.exception_guard import Callback, ExceptionGuard
@@ -157,6 +158,7 @@ class Parts:
             self.guarded, store, self.committer, log, hooks, self._counters,
             lambda effect, now: self.links.send(effect, now), self.guard.report,
         )  # fmt: skip
+        self.effect_runner.log_reply = lambda sent: log_reply(node, log, sent)
         feed = self.effect_runner.feed_guarded  # passes an event to the node, and executes the effects
         tasks = BackgroundTasks(self.watch, self.unwatch)
         self.peers = PeerLinks(

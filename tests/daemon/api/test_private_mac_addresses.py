@@ -233,7 +233,7 @@ def test_former_mac_addresses_and_dhcpv6_leases_join_the_device_but_their_denial
                 "hostname": NAME, "called": NAME, **more}  # fmt: skip
 
     leases = [row(MACS[0], 60, "10.0.0.5"), row(MACS[1], 1, "10.0.0.6"), row(MACS[2], 90, "2001:db8::5", duid="00:03")]
-    devices = Devices(leases, {"hosts": [], "shared": [], "denied": [{"mac": MACS[0], "name": NAME}]}, [])
+    devices = Devices(leases, {"hosts": [], "shared": [], "labels": {}, "denied": [{"mac": MACS[0], "name": NAME}]}, [])
     assert [(x.id, x.state, len(x.leases)) for x in devices.by_id.values()] == [
         (MACS[1], "leased", 3),
         (MACS[0], "denied", 0),

@@ -2,7 +2,7 @@
 
 ``lost_leases.py`` does this for the configurations before and after an edit. A *trial* builds a second set of a node's
 components for one configuration. They never start and store no lease, so a thread may use the trial while the node
-serves.
+serves. ``clients.py`` asks the node's own components.
 
 A *scope* is the number of a subnet, of a class's ranges in it, or of an IPv6 pool. A *slot* is the number, from
 ``FIRST_SLOT`` on, that stands for an IPv6 address or prefix in a lease's ``address``.
@@ -13,7 +13,7 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ...dhcp import Message, keys, suboptions
 from ...dhcp import constants as c
@@ -22,10 +22,14 @@ from ..address_set import AddressSet
 from ..bindings.client_request import Applicant
 from ..config import NodeConfig
 from ..events import ClientLink, ClientLink6
+from ..ipv6.binding import Binding6
 from ..policy import Reservation
 from ..pool import FIRST_SLOT
 from ..records import StoredLease
 from ..wiring import Components
+
+if TYPE_CHECKING:
+    from ..clients.dhcp6.client_policy import Client
 
 # The client may be at any server, so its address decides the subnet. A link affects only the options.
 _ANY_LINK: Final = ClientLink("", NO_ADDRESS, 32, bytes(6))
@@ -38,20 +42,20 @@ class Renewal:
     """What a configuration says to a client that wants to keep its address.
 
     ``host``: the client's reservation. ``moves_to``: another address or slot that is reserved for the client.
+    ``denied``: why the client is not served at all, or "".
     """
 
     is_allowed: bool
     host: Reservation | None = None
     moves_to: Address | None = None
+    denied: str = ""
 
 
 class RenewalTrial:
     """One configuration on a node's client links. ``plan``: its subnets and ranges, with those that the links imply."""
 
-    def __init__(self, config: NodeConfig, links: Sequence[ClientLink], links6: Sequence[ClientLink6]) -> None:
-        components = Components(config, random.Random(0))
-        components.served_links.up(links)
-        self.policy = config.policy
+    def __init__(self, components: Components) -> None:
+        self.policy = components.context.config.policy
         self.plan = components.leases.plan
         self.routers = components.served_links.routers()
         self._components = components
@@ -61,10 +65,8 @@ class RenewalTrial:
         # By subnet: all subnets of its link, any of which may serve the client.
         self._on_same_link = {network: link for link in reversed(subnets.shared_links()) for network in link}
         self._on_same_link6: dict[int, tuple[int, ...]] = {}
-        if config.policy.subnets6:
+        if self.policy.subnets6:
             served = components.load_dhcp6().links
-            served.links.update({link.name: link for link in links6})
-            served.refresh()
             for name in served.links:
                 self._on_same_link6.update({subnet: served.subnets_on(name) for subnet in served.subnets_on(name)})
 
@@ -73,7 +75,9 @@ class RenewalTrial:
         request, relay_options = request_of(lease)
         request.options.update(options)
         scope = self.scope_of(lease)
-        if scope is None or self._policies.is_denied(request):
+        if self._policies.is_denied(request):
+            return Renewal(is_allowed=False, denied="denied")
+        if scope is None:
             return Renewal(is_allowed=False)
         if lease.address >= FIRST_SLOT:
             return self._renewal6(lease, request, relay_options, scope)
@@ -81,7 +85,7 @@ class RenewalTrial:
         networks = self._on_same_link.get(network, (network,))
         policy = self._policies.resolve_in(networks, request, _ANY_LINK, relay_options)
         is_allowed = not policy.denied and self._fits(lease, policy.scope, policy.reservation)
-        return Renewal(is_allowed, policy.reservation, _other(policy.reserved, lease))
+        return Renewal(is_allowed, policy.reservation, _other(policy.reserved, lease), policy.denied)
 
     def _renewal6(
         self, lease: StoredLease, request: Message, relay_options: dict[int, bytes], scope: ScopeNumber
@@ -94,13 +98,25 @@ class RenewalTrial:
         pool = scope - self.plan.ipv4_scopes
         # Pool 0 has the reserved addresses and prefixes that lie in no other pool.
         subnet = slots.pools[pool].subnet if pool else slots.subnet_at(binding.network or binding.address)
-        subnets: tuple[int, ...] = () if subnet is None else self._on_same_link6.get(subnet, (subnet,))
-        client = self._components.load_dhcp6().policies.resolve_as_dhcp4(request, _ANY_LINK6, subnets, relay_options)
+        client = self._client6(request, relay_options, subnet)
         if lease.address in client.reserved.values():
-            return Renewal(not client.denied, client.host)
+            return Renewal(not client.denied, client.host, denied=client.denied)
         group = group_of_pool(slots, pool)
         is_allowed = not client.denied and pool in client.pools.get(group, []) and self._fits(lease, scope, None)
-        return Renewal(is_allowed, client.host, client.reserved.get(group))
+        return Renewal(is_allowed, client.host, client.reserved.get(group), client.denied)
+
+    def _client6(self, request: Message, relay_options: dict[int, bytes], subnet: int | None) -> Client:
+        subnets: tuple[int, ...] = () if subnet is None else self._on_same_link6.get(subnet, (subnet,))
+        return self._components.load_dhcp6().policies.resolve_as_dhcp4(request, _ANY_LINK6, subnets, relay_options)
+
+    def unserved6(self, client: Binding6, options: Mapping[int, bytes]) -> str:
+        """Return why a DHCPv6 client without a lease is not served, or "". ``options``: in the terms of DHCPv4."""
+        slots = self.plan.slots
+        if slots is None:
+            return "no-subnet"
+        request, relay_options = _request_of6(client)
+        request.options.update(options)
+        return self._client6(request, relay_options, slots.subnet_at(client.network)).denied
 
     def _fits(self, lease: StoredLease, scope: ScopeNumber, host: Reservation | None) -> bool:
         """Return whether the configuration allows a lease's address for a client of this scope and reservation."""
@@ -129,6 +145,17 @@ class RenewalTrial:
         return AddressSet([*of_subnet, *inside]) if of_subnet or inside else for_all
 
 
+def trial_of(config: NodeConfig, links: Sequence[ClientLink], links6: Sequence[ClientLink6]) -> RenewalTrial:
+    """Build the trial of a configuration on these client links."""
+    components = Components(config, random.Random(0))
+    components.served_links.up(links)
+    if config.policy.subnets6:
+        served = components.load_dhcp6().links
+        served.links.update({link.name: link for link in links6})
+        served.refresh()
+    return RenewalTrial(components)
+
+
 def _other(reserved: Address | None, lease: StoredLease) -> Address | None:
     """Return a client's reserved address, unless that is the address of its lease."""
     return None if reserved == lease.address else reserved
@@ -144,10 +171,13 @@ def request_of(lease: StoredLease) -> tuple[Message, dict[int, bytes]]:
         request.ciaddr = lease.address
         relay_options = suboptions(lease.relay_info)
     else:
-        binding = lease.binding6
-        request = Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"))
-        request.options[c.OPT_CLIENT_ID] = _DUID_PREFIX + binding.duid
-        relay_options = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
+        request, relay_options = _request_of6(lease.binding6)
     if lease.hostname:
         request.options[c.OPT_HOSTNAME] = lease.hostname
     return request, relay_options
+
+
+def _request_of6(client: Binding6) -> tuple[Message, dict[int, bytes]]:
+    request = Message(chaddr=client.mac.ljust(c.CHADDR_SIZE, b"\0"))
+    request.options[c.OPT_CLIENT_ID] = _DUID_PREFIX + client.duid
+    return request, {c.RELAY_CIRCUIT_ID: client.interface_id, c.RELAY_REMOTE_ID: client.remote_id}

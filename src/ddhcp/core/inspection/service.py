@@ -23,6 +23,7 @@ from ..state.decision_log import NO_IAID, Decision
 from ..state.lease import LEASED
 from ..state.outcomes import SAME_ATTEMPT_S, Attempts, Contest
 from ..wiring import Components
+from .clients import ClientInspection
 from .slots import SlotInspection
 
 RECENT_S: Final = 70.0  # clients retransmit at least every 64 s (RFC 2131 4.1)
@@ -34,6 +35,7 @@ MAX_LOOKUPS: Final = 32  # clients looked up in the lease table per list; each t
 
 _MAC_SIZE: Final = 6
 _ADDRESS_REQUESTS: Final = ("DISCOVER", "REQUEST", "BOOTP")
+_BY_CONFIGURATION: Final = ("denied-host", "denied-class", "no-reservation", "not-in-class", "bootp")
 
 # Reasons for silence that lie with this node, not with the client.
 _CANNOT_SERVE: Final = frozenset({"no-free-address", "reservation-unavailable", "too-many-waiting", "not-promised"})
@@ -92,9 +94,10 @@ def _is_refusal(decision: Decision) -> bool:
 class ServiceInspection(Component):
     """Rates a node by the outcomes of its clients' requests. Takes time for each client that lacks a lease."""
 
-    def __init__(self, components: Components, slots: SlotInspection) -> None:
+    def __init__(self, components: Components, slots: SlotInspection, clients: ClientInspection) -> None:
         super().__init__(components)
         self._slots = slots
+        self._clients = clients
         self._outcomes = components.decisions.outcomes
         self._authority = components.authority
         self._learning = components.learning
@@ -133,10 +136,9 @@ class ServiceInspection(Component):
             if client is not None and client.iaid == NO_IAID and decision.message not in _ADDRESS_REQUESTS:
                 continue  # the message says nothing about the client's addresses
             device = chaddr if client is None else client.duid
-            mac = chaddr[:_MAC_SIZE] if client is None else client.mac
             if not _is_refusal(decision) or self._is_served_by_peer(chaddr, decision):
                 served.add(device)
-            elif device and not self._is_remedied(mac, decision):
+            elif device and not self._is_remedied(chaddr, decision):
                 refusals[device] = (chaddr, decision)  # of several IAs, the first: usually the one for an address
         rows = [refusal for device, refusal in refusals.items() if device not in served]
         return [row for row in rows[:MAX_LOOKUPS] if not self._has_replacement(*row)] + rows[MAX_LOOKUPS:]
@@ -150,17 +152,18 @@ class ServiceInspection(Component):
         lease = None if scope is None else self._leases.in_scope(scope, b"", chaddr)
         return lease is not None and lease.state is LEASED and lease.renewed_at > decision.at - SAME_ATTEMPT_S
 
-    def _is_remedied(self, mac: bytes, decision: Decision) -> bool:
+    def _is_remedied(self, chaddr: bytes, decision: Decision) -> bool:
         """Return whether the operator has allowed a device, or reserved it an IPv4 address, since it was refused."""
-        policy = self._context.config.policy
+        client6 = self._slots.client(chaddr)
         if decision.reason == "denied":
-            return mac not in policy.denied
-        if decision.reason not in ("bootp", "no-reservation", "not-in-class") or not decision.wanted_in:
+            return (chaddr[:_MAC_SIZE] if client6 is None else client6.mac) not in self._context.config.policy.denied
+        if client6 is not None:
+            name = self._decisions.name_of(chaddr)
+            return decision.reason == "denied-host" and not self._clients.denies_host6(client6, name)
+        if decision.reason not in _BY_CONFIGURATION:
             return False
-        plan = self._leases.plan
-        subnet = plan.network_at(decision.wanted_in)
-        hosts = policy.hosts.with_mac(mac)
-        return any(host.address is not None and plan.network_at(host.address) == subnet for host in hosts)
+        served = [policy for policy in self._clients.policies_of(chaddr, decision.wanted_in) if not policy.denied]
+        return any(decision.reason != "bootp" or policy.reserved is not None for policy in served)
 
     def view(self, now: float, *, ipv6: bool = False) -> ServiceView:
         """Return what the clients of one family have got recently."""

@@ -8,6 +8,7 @@ from typing import Final
 
 from ...primitives.identifiers import NO_ADDRESS, Address
 from .arrivals import Arrivals
+from .limits import remember
 from .outcomes import Outcomes
 
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
@@ -15,6 +16,7 @@ FEW_CLIENTS: Final = 2048  # beyond these, that client is evicted once it has de
 DEPARTED_S: Final = 3600.0  # after its last message, or the end of the lease that it got
 KEPT_PER_CLIENT: Final = 8  # decisions; some 150 bytes each, so that all together stay below 6 MB
 MAX_NAME_BYTES: Final = 64
+MAX_REQUEST_BYTES: Final = 1024  # a longer request is not remembered; most have 300 to 600
 NO_IAID: Final = 0xFFFFFFFF  # of the made-up IA under which DHCPv6 messages without an IA are recorded
 DISCOVERED_WITHIN_S: Final = 60.0  # a client's REQUEST for an offer follows its DISCOVER within this time
 
@@ -54,10 +56,21 @@ class Decision:
         self.length_reason = ""
 
 
+class HeardRequest:
+    """A client's DISCOVER or REQUEST. The datagram takes less memory than the parsed message."""
+
+    __slots__ = ("data", "is_unicast", "link")
+
+    def __init__(self, data: bytes, link: str, is_unicast: bool) -> None:
+        self.data = data
+        self.link = link
+        self.is_unicast = is_unicast
+
+
 class Decisions:
     """The latest request outcomes by hardware address (chaddr, 16 bytes)."""
 
-    __slots__ = ("_latest", "_names", "arrivals", "arrivals6", "outcomes")
+    __slots__ = ("_latest", "_names", "_requests", "arrivals", "arrivals6", "outcomes")
 
     def __init__(self) -> None:
         self.outcomes = Outcomes()
@@ -66,6 +79,7 @@ class Decisions:
         # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
         self._latest: OrderedDict[bytes, list[Decision]] = OrderedDict()
         self._names: dict[bytes, bytes] = {}  # of clients in _latest that were left without an address
+        self._requests: OrderedDict[bytes, HeardRequest] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self._latest)
@@ -97,6 +111,7 @@ class Decisions:
                 evicted = latest.popitem(False)[0]
                 if evicted in self._names:
                     del self._names[evicted]
+                self._requests.pop(evicted, None)
             return
         latest.move_to_end(chaddr)
         last = history[-1]
@@ -120,6 +135,15 @@ class Decisions:
         """Remember the host name of a client whose outcome was just noted, as no lease will hold it."""
         if name and chaddr in self._latest:
             self._names[chaddr] = name[:MAX_NAME_BYTES]
+
+    def note_request(self, chaddr: bytes, data: bytes, link: str, is_unicast: bool) -> None:
+        """Remember a client's latest request for an address. Its options decide the client's classes."""
+        if len(data) <= MAX_REQUEST_BYTES:
+            remember(self._requests, chaddr, HeardRequest(data, link, is_unicast), MAX_CLIENTS)
+
+    def request_of(self, chaddr: bytes) -> HeardRequest | None:
+        """Return what :meth:`note_request` has remembered."""
+        return self._requests.get(chaddr)
 
     def name_of(self, chaddr: bytes) -> bytes:
         """Return the host name that a client without an address has sent, or b""."""

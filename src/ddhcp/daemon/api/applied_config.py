@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import cached_property
 
 from ...core import Node
-from ...core.inspection.renewal_trial import RenewalTrial
+from ...core.inspection.renewal_trial import RenewalTrial, trial_of
 from ...core.state.address_plan import AddressPlan
 from ...settings import schema
 from ..shared_config.overlay import Effective
@@ -34,7 +34,7 @@ class AppliedConfig:
         if settings[schema.WAIT_FOR_POLICY] and not has_global_pool:
             # Such a node serves only the configured subnets, and derives none from the addresses of its interfaces.
             policy = replace(policy, serves_prefix=False, serves_links=False)
-        return RenewalTrial(replace(self.config, policy=policy), *self._links)
+        return trial_of(replace(self.config, policy=policy), *self._links)
 
     @property
     def plan(self) -> AddressPlan:

@@ -235,14 +235,17 @@ class ClientCommands:
         return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
 
     def allow(self, arguments: Arguments) -> Deferred[replies.Change]:
-        """Remove a device from the shared deny list, or the ``deny`` from its reservation if it has no MAC address."""
-        mac, kind = device_argument(arguments)
+        """Remove a device from the shared deny list, and the ``deny`` from its reservations."""
+        mac, _ = device_argument(arguments)
         current = self._config.manager.effective
-        if kind != dhcp.HOST_MAC.name and edits.allow(self._entries_of(current.shared, mac), mac):
-            return self._config.change(lambda shared: edits.allow(self._entries_of(shared, mac), mac), arguments)
         key = DENY + mac.hex(":")
-        if key in current.shared.values:
-            return self._config.change(lambda shared: {key: None}, arguments)
+
+        def make(shared: RecordMap) -> Changes:
+            from_list: Changes = {key: None} if key in shared.values else {}
+            return {**from_list, **edits.allow(self._entries_of(shared, mac), mac)}
+
+        if make(current.shared):
+            return self._config.change(make, arguments)
         if mac in current.local[dhcp.DENY]:
             source = current.local.source(dhcp.DENY)
             raise RequestError(f"{mac_text(mac)} is denied by {source}; remove it there and reload", "conflict")

@@ -263,10 +263,13 @@ class ClientList:
             name = client.client.name
             owner = self._owner(client, now)
         lease = self._lease(source)
+        called_host = self._leases.names().called_host(lease, is_report=isinstance(source, ReportedLease))
+        if called_host is not None:
+            lease.hostname = called_host.hostnames[0]  # a report has the reserved name instead
         return lease_row(
             lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect,
-            client_end=self._client_end(source, now),
-            called_host=self._leases.names().called_host(lease, is_report=isinstance(source, ReportedLease)),
+            client_end=self._client_end(source, now), called_host=called_host,
+            is_denied=bool(self._node.clients.denial_of_lease(lease)),
         )  # fmt: skip
 
     def _client_end(self, client: AnyClient, now: float) -> float | None:

@@ -104,7 +104,7 @@ class Api:
             _serve(commands.SUBNETS, self._subnets),
             _serve(commands.EVENTS, self._events),
             _serve(commands.EXPLAIN, self._explain),
-            _serve(commands.HISTORY, lambda arguments: self._host.history(arguments)),
+            _serve(commands.HISTORY, lambda arguments: self._host.history(arguments).map(self._hosts.with_past_labels)),
             _serve(commands.OPTIONS, self.options.show),
             _serve(commands.SET_OPTION, self.options.set_option),
             _serve(commands.REMOVE_OPTION, self.options.remove_option),
@@ -402,15 +402,17 @@ class Api:
 
     def _explain_ipv4_address(self, address: Address) -> replies.LocalExplanation:
         """Describe an address, the DHCPv6 messages of the client that has leased it, and last its block."""
-        from .explain import explain_address, with_block, with_denial
+        from .explain import describe_request, explain_address, with_block, with_denial
         from .given_options import given_options
 
         now = self._clock()
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
         explained = explain_address(self._node, self._pool, address, now, row)
         lease = self._node.inspect.record(address) if address < FIRST_SLOT else None  # a higher one would be a slot
+        if lease is not None and lease.state in ("leased", "offered"):
+            explained["because"] += describe_request(self._node, lease.chaddr)
         if lease is not None and lease.state == "leased":
-            explained = with_denial(explained, self._node, lease.chaddr)
+            explained = with_denial(explained, self._node, lease.chaddr, lease)
             if self._has_ipv6:
                 explained = self._explainer6.with_holder(explained, lease.chaddr)
         running, _ = self.clients.running(address, 1, now) if address in self._pool else ([], None)
@@ -456,15 +458,21 @@ class Api:
         end = skip + limit
         shared = self._hosts.rows(skip, limit, only_inactive=bool(about))
         denied = self._hosts.denied(skip, limit)
-        has_more = len(hosts) > end or len(shared) == limit or len(denied) == limit  # one cursor pages all three lists
-        return {
+        labels = self._hosts.labels_apart(skip, limit, about) if arguments["labels"] else {}
+        has_more = len(hosts) > end or limit in (len(shared), len(denied), len(labels))  # one cursor pages all lists
+        held = self._held()
+        page: replies.Reservations = {
             "hosts": [self._hosts.row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),
-            **self._held(),
+            "held": held["held"],
+            "held6": held["held6"],
             "shared": shared,
             "denied": denied,
             "next": end if has_more else None,
         }
+        if arguments["labels"]:
+            page["labels"] = labels
+        return page
 
     # --- commands that change state -------------------------------------------------------------
 

@@ -134,8 +134,11 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
         },
     ),
     commands.HISTORY: Declaration(
-        {**_SUBJECT, "at": unsigned("Only leases valid at this Unix time", maximum=MAX_NUMBER)},
-        socket_only={"until": unsigned('The end of a span that begins with "at"', maximum=MAX_NUMBER)},
+        {
+            **_SUBJECT,
+            "at": unsigned("Only leases valid at this Unix time", maximum=MAX_NUMBER),
+            "until": unsigned('The end of a span that begins with "at"', maximum=MAX_NUMBER),
+        },
         required=("subject",),
     ),
     commands.EXPLAIN: Declaration(_SUBJECT, required=("subject",)),
@@ -159,7 +162,10 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
     commands.REMOVE_OPTION: Declaration(_CODE | DRY_RUN, required=("code",)),
     commands.RESERVATIONS: Declaration(
         {"skip": unsigned("Rows to skip", maximum=MAX_NUMBER, default=0), "limit": _WHOLE_PAGE},
-        socket_only={"about": string("An address, a device or a name", maxLength=MAX_SUBJECT, default="")},
+        socket_only={
+            "about": string("An address, a device or a name", maxLength=MAX_SUBJECT, default=""),
+            "labels": boolean("Also list the labels outside reservations", default=False),
+        },
     ),
     commands.RESERVE: Declaration(_ADDRESS | DRY_RUN),
     commands.UNRESERVE: Declaration(_ADDRESS | DRY_RUN),

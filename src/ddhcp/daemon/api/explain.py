@@ -15,6 +15,7 @@ from ...console.phrases import listed
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.bindings import lease_time
+from ...core.inspection.clients import DENIALS
 from ...core.inspection.service import LEFT_TO_OTHERS
 from ...core.inspection.tables import Inspection
 from ...core.policy import Network
@@ -23,10 +24,12 @@ from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
 from ...core.views import BlockView
-from ...dhcp import keys
+from ...dhcp import Message, build_reply, keys
+from ...dhcp.constants import ACK
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..health.waits import why_reserved_is_withheld, why_withheld
-from ..rows import ETHERNET_SIZE, address_text, block_row, holder_text, mac_text, node_text
+from ..reply_details import reply_details
+from ..rows import address_text, block_row, holder_text, mac_text, node_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -121,21 +124,12 @@ _LENGTH_REASONS = {
     lease_time.LEAD_TIME: "the lead time (failover.lead-time), since no partner has stored the lease",
     lease_time.OTHER_SERVER: "as another server has decided",
 }
-# Reasons that apply regardless of how many addresses are free. For the deny list, the present configuration counts.
-_DENIALS = frozenset(
-    {
-        *_MALFORMED,
-        "bootp",
-        "relay-elsewhere",
-        "denied-host",
-        "denied-class",
-        "no-subnet",
-        "no-reservation",
-        "not-in-class",
-        "own-giaddr",
-        "relay-not-allowed",
-    }
-)
+# Reasons that apply regardless of how many addresses are free. For a denial, the present configuration counts.
+_UNSERVED = (
+    *_MALFORMED, "bootp", "relay-elsewhere", "no-subnet", "no-reservation", "not-in-class", "own-giaddr",
+    "relay-not-allowed",
+)  # fmt: skip
+_BOOT_VENDORS = ("PXEClient", "HTTPClient")  # how the vendor classes of firmware begin (RFC 4578, UEFI)
 
 
 def explain_address(node: Node, pool: Pool, address: Address, now: float, row: LeaseRow) -> replies.LocalExplanation:
@@ -159,7 +153,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     block = inspect.block(index, now)
     lease = inspect.lease(address)
     is_excluded = inspect.is_reserved(address)  # such as a router's address; this is not about host reservations
-    known = lease or _running(inspect.record(address))
+    known = _known(inspect, lease, inspect.record(address))
     because = []
     host = node.config.policy.hosts.by_address.get(address)
     if host is None:
@@ -175,9 +169,11 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     elif known is not None:
         because.append(_describe_ipv4_lease(node, known, now))
     else:
-        because += _describe_unleased(
-            inspect, address, block, now, is_withheld=bool(withheld), has_host=host is not None
-        )
+        because.append(_describe_unleased(inspect, address, block, now, is_withheld=bool(withheld)))
+    if inspect.is_in_ranges(address):
+        because.append("It is in a range of dynamic addresses.")
+    elif not is_excluded:
+        because.append("It is outside the ranges, so it is leased only by a reservation.")
     because += _describe_subnet(node, address, now) + withheld
     decisions = decisions_for_address(node, address, lease)
     return {
@@ -193,21 +189,20 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
 
 
 def _describe_unleased(
-    inspect: Inspection, address: Address, block: BlockView | None, now: float, *, is_withheld: bool, has_host: bool
-) -> list[str]:
-    """Describe an address of which this node knows no lease. ``has_host``: the address is reserved for a host."""
+    inspect: Inspection, address: Address, block: BlockView | None, now: float, *, is_withheld: bool
+) -> str:
+    """Describe an address of which this node knows no lease."""
     if missing := inspect.waits.missing_holders(address, now):
-        return [f"The address has no lease here, but {node_text(inspect, missing[0])} may have leased it unheard."]
-    if is_withheld:
-        return ["The address has no lease here."]
-    if block is not None and block.state != BlockState.OURS:
-        return []
-    if block is not None or inspect.waits.is_deferred(address, now):
-        return [f"The address has no lease here: {availability(inspect, address, now)}."]
-    # No server owns the block. The reserved host may still get the address, or any client while a partner is silent.
-    if has_host or inspect.believes_clients(now):
-        return ["The address has no lease here."]
-    return ["The address has no lease. A client that requests the address is refused."]
+        return f"The address has no lease here, but {node_text(inspect, missing[0])} may have leased it unheard."
+    is_elsewhere = inspect.shares_pool and block is not None and block.state != BlockState.OURS
+    if is_withheld or is_elsewhere or not inspect.is_free(address):
+        return "The address has no lease here."
+    if block is None and not inspect.waits.is_deferred(address, now):
+        if inspect.believes_clients(now):  # a silent partner may have claimed the block
+            return "The address has no lease here."
+        if inspect.shares_pool:
+            return "The address has no lease. A client that requests the address is refused."
+    return f"The address has no lease here: {availability(inspect, address, now)}."
 
 
 def availability(inspect: Inspection, address: Address, now: float) -> str:
@@ -232,9 +227,11 @@ def explain_client(
     decision = decisions[-1] if decisions else None
     last = [describe_decision(_decision_row(chaddr, decision, now))] if decision is not None else []
     block = inspect.block_at(lease.address, now) if lease is not None else None
-    denial = _denial(node, chaddr)
+    known = known_lease(inspect, chaddr)
+    denial = _denial(node, chaddr, known)
     if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
-    if (known := known_lease(inspect, chaddr)) is not None:
+    last += describe_request(node, chaddr)
+    if known is not None:
         about_leases = [_describe_ipv4_lease(node, each, now) for each in (known, *_former_leases(node, known))]
         prospect = [] if denial or known.state in ("leased", "offered") else _prospect(node, chaddr, now)
         if_nowhere += prospect
@@ -247,8 +244,8 @@ def explain_client(
                 "No recent message from this client: it is on another network, or its packets do not arrive here."
             )
         if_nowhere += prospect + unknown
-        # What became of a message in vain says more than a prediction does, unless the deny list was the cause.
-        is_in_vain = decision is not None and decision.outcome in ("refused", "ignored") and decision.reason != "denied"
+        # What became of a message in vain says more than a prediction does, unless a denial was the cause.
+        is_in_vain = decision and decision.outcome in ("refused", "ignored") and decision.reason not in DENIALS
         because = [*reservation, *last, *prospect] if is_in_vain else [*prospect, *reservation, *last]
         because += unknown
     explained: replies.LocalExplanation = {
@@ -263,25 +260,46 @@ def explain_client(
     }
     if reservation:
         explained["reservation"] = " ".join(reservation)
-    return with_denial(explained, node, chaddr)
+    return with_denial(explained, node, chaddr, known)
 
 
-def with_denial(explained: replies.LocalExplanation, node: Node, chaddr: bytes) -> replies.LocalExplanation:
+def with_denial(
+    explained: replies.LocalExplanation, node: Node, chaddr: bytes, lease: StoredLease | None
+) -> replies.LocalExplanation:
     """Begin an explanation with the denial of its device, if the configuration has one."""
-    denial = _denial(node, chaddr)
+    denial = _denial(node, chaddr, lease)
     return {**explained, "because": [denial, *explained["because"]], "denial": denial} if denial else explained
 
 
-def _denial(node: Node, chaddr: bytes) -> str:
-    """Say that the configuration denies a MAC address everywhere; "" if it does not."""
-    policy = node.config.policy
-    mac = chaddr[:ETHERNET_SIZE]
-    if mac in policy.denied:
-        return f"{mac_text(mac)} gets no address and no renewal: {_REASONS['denied']}."
-    hosts = policy.hosts.with_mac(mac)
-    if hosts and all(host.deny and not host.subnets for host in hosts):
-        return f"{mac_text(mac)} gets no address and no renewal: {_REASONS['denied-host']}."
-    return ""
+def _denial(node: Node, chaddr: bytes, lease: StoredLease | None) -> str:
+    """Say that the configuration denies a device; "" if it does not."""
+    running = _running(lease)
+    reason = node.clients.denial_of(chaddr) if running is None else node.clients.denial_of_lease(running)
+    return reason and f"{mac_text(chaddr)} gets no address and no renewal: {_REASONS[reason]}."
+
+
+def describe_request(node: Node, chaddr: bytes) -> list[str]:
+    """Say what a client has last sent, and what the present configuration answers to that."""
+    last = node.clients.last_request(chaddr)
+    if last is None:
+        return []
+    request, policy = last
+    reply = build_reply(
+        request, ACK, server_identifier=policy.server_id, options=policy.options, next_server=policy.next_server,
+        boot_file=policy.boot_file, server_name=policy.server_name, mtu=policy.link.mtu,
+    )  # fmt: skip
+    details = reply_details(request, policy, Message.decode(reply))
+    vendor = f'the vendor class "{details.vendor_class}"' if details.vendor_class else "no vendor class"
+    user = f' and the user class "{details.user_class}"' if details.user_class else ""
+    sentences = [f"Its last request had {vendor}{user}. Its classes: {', '.join(details.classes) or 'none'}."]
+    if policy.denied or node.clients.denial_of(chaddr):
+        return sentences
+    if details.boot_file:
+        server = details.next_server or "none"
+        sentences.append(f"It gets the boot file {details.boot_file}. Its boot server (next-server): {server}.")
+    elif (details.vendor_class or "").startswith(_BOOT_VENDORS):
+        sentences.append("It wants to boot from the network, but gets no boot file.")
+    return [*sentences, f"It gets these options: {details.options}."]
 
 
 def _prospect(node: Node, chaddr: bytes, now: float) -> list[str]:
@@ -291,15 +309,15 @@ def _prospect(node: Node, chaddr: bytes, now: float) -> list[str]:
     accepted = [dotted(each) for each in node.config.policy.accepted_servers if isinstance(each, int)]
     if accepted and reason in LEFT_TO_OTHERS:
         return [f"Its address may be from an accepted server ({listed(accepted)})."]
-    if reason in _DENIALS:
+    if reason in _UNSERVED:
         return []
     # ``wanted_in`` is an address in the subnet for which the client last asked.
     wanted_in = next((each.wanted_in for each in reversed(decisions) if each.wanted_in), NO_ADDRESS)
-    policies = node.subnets.policies_for(keys.message_of(keys.for_chaddr(chaddr), chaddr), wanted_in)
-    if any(each.reserved is not None and not each.denied for each in policies.values()):
+    policies = node.clients.policies_of(chaddr, wanted_in)
+    if any(each.reserved is not None and not each.denied for each in policies):
         return []
     # A message shows more than a MAC address does, such as the vendor class, so the last one counts instead.
-    denied = {} if decisions else {network: each.denied for network, each in policies.items() if each.denied}
+    denied = {} if decisions else {each.network: each.denied for each in policies if each.denied}
     if denied and len(denied) == len(policies):
         return [f"Judged by its MAC address alone, it gets no address: {_REASONS[next(iter(denied.values()))]}."]
     free = node.subnets.free_for(wanted_in, now)
@@ -307,8 +325,13 @@ def _prospect(node: Node, chaddr: bytes, now: float) -> list[str]:
 
 
 def known_lease(inspect: Inspection, chaddr: bytes) -> StoredLease | None:
-    """Return a client's latest lease on this node, or else the replica of its running one."""
-    return inspect.lease_of(chaddr) or _running(inspect.record_of(chaddr))
+    """Return a client's latest lease on this node, or else its replica."""
+    return _known(inspect, inspect.lease_of(chaddr), inspect.record_of(chaddr))
+
+
+def _known(inspect: Inspection, own: StoredLease | None, record: StoredLease | None) -> StoredLease | None:
+    """Partners have the same records. In a mesh, the replica of an ended lease may be outdated."""
+    return own or (_running(record) if inspect.shares_pool else record)
 
 
 def _running(lease: StoredLease | None) -> StoredLease | None:
@@ -321,7 +344,7 @@ def _describe_subnet(node: Node, address: Address, now: float) -> list[str]:
         return []
     network = subnet.reach.network
     absent = {peer.address for peer in node.inspect.peers(now) if not peer.is_running}
-    servers = [node_text(node.inspect, each) for each in subnet.servers if each not in absent]
+    servers = sorted(node_text(node.inspect, each) for each in subnet.servers if each not in absent)
     missing = [node_text(node.inspect, each) for each in subnet.servers if each in absent]
     name = "" if subnet.reach.name in ("", network) else f" ({subnet.reach.name})"
     served = f", served by {listed(servers)}" if servers else ""
@@ -380,16 +403,21 @@ def describe_decision(row: replies.Decision | replies.Decision6, outcomes: Mappi
 def with_block(
     explained: replies.LocalExplanation, node: Node, address: Address, now: float
 ) -> replies.LocalExplanation:
-    """End an explanation with the block of its address, which matters least to most operators."""
+    """End an explanation with the block of its address. On a LAN, its owner makes no difference."""
     pool = node.subnets.pool
     if address not in pool:
         return explained
     block = node.inspect.block_at(address, now)
-    sentences = _describe_claim(pool, pool.index_of(address), block, node.inspect)
-    # Mention how the block is served only if that is unusual, as during a takeover.
-    if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
-        sentences.append(f"In this block the server is {block.service}: {block.meaning}.")
+    claim = _describe_claim(pool, pool.index_of(address), block, node.inspect) if node.inspect.shares_pool else []
+    sentences = claim + describe_service(block)
     return {**explained, "because": explained["because"] + sentences}
+
+
+def describe_service(block: BlockView | None) -> list[str]:
+    """Say how an address's block is served, but only if that is unusual, as during a takeover."""
+    if block is None or block.reason in ("", NORMAL.reason, NOT_STORED.reason):
+        return []
+    return [f"For this address, the server is {block.service}: {block.meaning}."]
 
 
 def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, inspect: Inspection) -> list[str]:
@@ -496,9 +524,9 @@ def _new_lease(inspect: Inspection, free: Mapping[Network, int]) -> list[str]:
         return ["The server cannot store new leases, so it offers none; see `ddhcpctl status`."]
     reasons = []
     if not totals.link_up:
-        reasons.append("The server link is down, so no block can be claimed.")
+        reasons.append("The server link is down, so this server cannot get more addresses.")
     if totals.is_learning:
-        reasons.append("The server is still learning existing claims; it claims its first block after that.")
+        reasons.append("The server is still learning which addresses other servers have.")
     if offers := [f"{count} free addresses in {network}" for network, count in free.items() if count]:
         by_subnet = ", depending on its subnet" if len(free) > 1 else ""
         reasons.append(f"It would be offered one of {listed(offers)} as soon as it asks{by_subnet}.")

@@ -53,11 +53,7 @@ class FreeAddresses:
             leases_of_all_nodes, _ = self._clients.running(first, MAX_TRIED, now)
             taken.update(lease.address for lease in leases_of_all_nodes)
             for address in map(Address, range(last, first - 1, -1)):
-                record = inspect.record(address)
-                is_bound = record is not None and record.state not in ("released", "expired")
-                # Skip excluded addresses such as a router's, those of hosts, and those that end in .0 or .255.
-                is_withheld = inspect.is_reserved(address) or inspect.is_for_a_host(address) or is_edge(address)
-                if not (is_bound or is_withheld or address in taken):
+                if inspect.is_free(address) and not is_edge(address) and address not in taken:
                     yield dotted(address)
 
     def _spans(self, network: IPv4Network) -> Iterator[Span]:

@@ -66,6 +66,7 @@ class LeaseList:
             row = lease_row(
                 lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect,
                 client_end=inspect.client_end(lease, now), called_host=names.called_host(lease),
+                is_denied=bool(self._node.clients.denial_of_lease(lease)),
             )  # fmt: skip
             rows.append(row)
         return rows

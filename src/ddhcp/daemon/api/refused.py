@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from ...core import Node
 from ...core.state.decision_log import Decision
-from ..rows import hostname_text, mac_text
+from ..rows import called_text, hostname_text, mac_text
 from .arguments import Arguments
 from .dhcp6.explain import reason_text6
 from .explain import reason_text
@@ -37,7 +37,7 @@ def _row(node: Node, chaddr: bytes, decision: Decision, now: float) -> replies.R
         network = node.inspect.slots.subnet_of(client)
     elif decision.wanted_in:  # an address in the subnet for which the client asked
         network = node.subnets.network_at(decision.wanted_in)
-    return {
+    row: replies.Refusal = {
         "mac": mac_text(chaddr if client is None else client.mac) or None,
         "duid": None if client is None else client.duid.hex(":"),
         "hostname": hostname_text(node.decisions.name_of(chaddr)),
@@ -46,3 +46,10 @@ def _row(node: Node, chaddr: bytes, decision: Decision, now: float) -> replies.R
         "why": reason_text(decision) if client is None else reason_text6(decision),
         "heard_ago_s": int(max(0.0, now - decision.at)),
     }
+    if last := node.clients.last_request(chaddr):
+        request, policy = last
+        if request.client_id:
+            row["client_id"] = request.client_id.hex()
+        if policy.reservation is not None and policy.reservation.hostnames:
+            row["called"] = called_text(policy.reservation)
+    return row

@@ -110,19 +110,26 @@ class ReservationList:
         return label_apart(self._manager.effective, mac)
 
     def with_labels(self, page: replies.Leases) -> replies.Leases:
-        """Add the devices' labels and denials to a page of leases."""
+        """Add the devices' labels to a page of leases."""
         for row in page["leases"]:
             row["label"] = self.label_of_lease(row)
-            if row["state"] == "leased" and self._is_denied(row):
-                row["denied"] = True
         return page
 
-    def _is_denied(self, row: client_ids.Row) -> bool:
-        """Return whether the configuration denies a lease's device in all subnets."""
-        policy = self._node.config.policy
-        mac = _mac_of(row)
-        hosts = policy.hosts.with_mac(mac) or self._by_identifier(row) or self._by_name(row)
-        return mac in policy.denied or (bool(hosts) and all(host.deny and not host.subnets for host in hosts))
+    def with_past_labels(self, history: replies.History) -> replies.History:
+        """Add the devices' present labels to the lease history."""
+        rows: list[replies.Past | replies.Past6] = [*history["history"], *history["history6"]]
+        for row in rows:
+            if label := self.label_of(_mac_of(row)):
+                row["label"] = label
+        return history
+
+    def labels_apart(self, skip: int, limit: int, about: str) -> dict[str, str]:
+        """Return a page of the labels outside reservations, by MAC address; with ``about``, only that address's."""
+        effective = self._manager.effective
+        shared = (key.removeprefix(LABEL) for key in effective.shared.labels)
+        subjects = [about] if about else sorted({*shared, *(mac.hex(":") for mac in effective.local[LABELS])})
+        macs = filter(None, map(read_mac, subjects[skip : skip + limit]))
+        return {mac_text(mac): self._label_apart(mac) or "" for mac in macs}
 
     def label_of_lease(self, row: client_ids.Row) -> str | None:
         """Return the label of a lease's device: that for its client identifier, its MAC address, or else its name."""

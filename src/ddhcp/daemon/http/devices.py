@@ -17,7 +17,7 @@ from typing import Final
 
 from ...control_protocol import client_ids, commands, replies
 from ...control_protocol.client_search import address_order, folded, less_complete, matcher
-from ...control_protocol.devices import Device, Devices, lease_identifiers, running
+from ...control_protocol.devices import Device, Devices, host_identifiers, lease_identifiers, running
 from ...control_protocol.lease_counts import ENDED_STATES
 from ..api.commands import API_VERSION
 from .queries import CLIENTS_TTL_S, ROWS_PER_STEP, Object, Queries, network_of
@@ -102,7 +102,7 @@ async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, 
     """Fetch the reservations and denials: all of them, or those of the device ``about``, which has ``leases``.
 
     The result has three lists: "hosts", the reservations in force; "shared", the reservations of plain MAC addresses
-    in the shared configuration; and "denied".
+    in the shared configuration; and "denied". It also has the "labels".
     """
     rows = await _reservation_pages(queries, about, quick=quick)
     if not about:
@@ -124,10 +124,11 @@ async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, 
 
 async def _reservation_pages(queries: Queries, about: str | None, *, quick: bool) -> Object:
     """Join the pages of the command ``reservations``."""
-    rows: Object = {"hosts": [], "shared": [], "denied": []}
+    rows: Object = {"hosts": [], "shared": [], "denied": [], "labels": {}}
     skip: int | None = 0
     while skip is not None:
-        page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=about)
+        page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=about, labels=True)
+        rows["labels"] |= page["labels"]
         for name in ("hosts", "shared", "denied"):
             rows[name] += page[name]
         skip = None if quick else page["next"]
@@ -140,8 +141,8 @@ def _has_left(device: Device) -> bool:
 
 
 async def list_devices(
-    queries: Queries, *, search: str, show: str, subnet: str | None, sort: str, descending: bool, quick: bool,
-    skip: int, limit: int,
+    queries: Queries, *, search: str, show: str, subnet: str | None, node: str | None, sort: str, descending: bool,
+    quick: bool, skip: int, limit: int,
 ) -> Object:  # fmt: skip
     """Return a filtered and sorted page of the devices of all nodes."""
     network = network_of(subnet) if subnet else None
@@ -154,14 +155,15 @@ async def list_devices(
 
     key = ("devices", quick, wants_ended)
     select, nodes = await queries.cached_scan(key, SEARCH_TTL_S if search else CLIENTS_TTL_S, collect)
-    listed = select(show, network, search, sort, descending=descending)
+    listed = select(show, network, node, search, sort, descending=descending)
     rows = [device.as_json() for device in listed[skip : skip + limit]]
     return {"api": API_VERSION, "devices": rows, "total": len(listed), "nodes": nodes}
 
 
 def _selected(
-    known: Devices, show: str, network: IPv4Network | IPv6Network | None, search: str, sort: str, *, descending: bool
-) -> list[Device]:
+    known: Devices, show: str, network: IPv4Network | IPv6Network | None, node: str | None, search: str, sort: str, *,
+    descending: bool,
+) -> list[Device]:  # fmt: skip
     """Filter and sort the devices."""
     devices: Iterable[Device] = filter(SHOWN[show], sorted(known.by_id.values(), key=_has_left)[:MAX_DEVICES])
     if network is not None:
@@ -170,6 +172,8 @@ def _selected(
             for device in devices
             if any(ip_address(place.partition("/")[0]) in network for place in device.places)
         )
+    if node:
+        devices = (device for device in devices if any(lease["node"] == node for lease in running(device.leases)))
     if search.strip():
         matches = matcher(search)
         devices = (device for device in devices if matches(*device.rows))
@@ -192,7 +196,8 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
     leases = [each for each in (*explained["clients"], *explained["clients6"]) if not each.get("former_host")]
     latest = next(iter(running(leases)), None)
     # Read all rows that may be of the device, by the widest name that is known, and then pick the device among them.
-    about = explained.get("mac") or (latest and _widest_name(latest)) or explained.get("duid") or subject
+    about = explained.get("mac") or (latest and _widest_name(latest)) or explained.get("duid")
+    about = about or await _reserved_for(queries, subject) or subject
     devices, _ = await queries.scan(_collect(queries, about=about, wants_ended=present is None))
     is_about_mac = "mac" in explained  # the subject is a MAC address, or a name that stands for one
     leased_address = None if latest is None or is_about_mac else latest["address"]
@@ -204,6 +209,13 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
         return {**explained, "device": None}
     details = await _names_and_options(queries, device) | await _move(queries, device)
     return {**explained, "device": device.as_json(), "proposal": device.proposal(), **details}
+
+
+async def _reserved_for(queries: Queries, subject: str) -> str | None:
+    """Return an identifier of the device that has ``subject`` reserved. It may still have another address."""
+    for host in (await queries.command(commands.RESERVATIONS, about=subject, limit=1))["hosts"]:
+        return next(iter((*host["called"], *host["macs"], *host_identifiers(host))), None)
+    return None
 
 
 async def _explain_if_present_in_mesh(queries: Queries, subject: str) -> replies.Explanation | None:

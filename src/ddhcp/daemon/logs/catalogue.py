@@ -141,6 +141,11 @@ EVENTS: tuple[LogEvent, ...] = (
         **_RELAYED, mac=MAC, network=NETWORK,
     ),
     _event(
+        "reply-sent", _D, "A DHCPv4 client was offered or granted an address.", message="`OFFER` or `ACK`",
+        address=ADDRESS, mac=MAC, vendor_class="its option 60", user_class="its option 77", classes="its classes",
+        boot_file="as sent", next_server="siaddr", options="as sent",
+    ),
+    _event(
         "datagram-dropped", _D, "A datagram on port 67 was no valid request.",
         reason="such as `too-short`", source=_SOURCE,
         link=LINK, mac="the bytes at the position of chaddr", bytes="size",

@@ -44,6 +44,7 @@ class EventLog:
     @level.setter
     def level(self, level: int) -> None:
         self._logger.setLevel(level)
+        self.is_debug = level <= logging.DEBUG
         self._lowest = min(level, _INFO)  # below this, an event goes neither to the log nor to ``recent``
 
     def write(

@@ -24,3 +24,8 @@ boot_url HTTPClient:Arch:00016:UNDI:003001 | grep -F "http://[2001:db8:1::5]/ipx
 for server in 192.168.1.5 "[2001:db8:1::5]"; do
     outside curl --silent --globoff --noproxy '*' --max-time 20 "tftp://$server/ipxe.efi" | grep loader
 done
+# The machine that did not boot.
+ddhcpctl -v 2
+MAC=02:00:5e:10:00:01 lease eth0 -V PXEClient:Arch:00007:UNDI:003016
+ddhcpctl explain 02:00:5e:10:00:01 | tr -s ' \n' ' ' | grep -F "Its classes: uefi. - It gets the boot file ipxe.efi."
+ddhcpctl -v 1

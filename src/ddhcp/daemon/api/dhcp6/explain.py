@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Final
 from ....console.durations import duration
 from ....control_protocol.name_lookup import is_called, only_device
 from ....core import Node
-from ....core.authority.states import NORMAL, NOT_STORED
 from ....core.ipv6.binding import Binding6
 from ....core.ipv6.holder import MAC_SIZE
 from ....core.ipv6.prefix import BITS, Prefix
@@ -37,6 +36,7 @@ from ..explain import (
     decisions_for_address,
     describe_decision,
     describe_lease,
+    describe_service,
     reason_text,
 )
 
@@ -172,17 +172,14 @@ class Explainer:
 
     def _block_sentences(self, slot: Address, now: float, *, is_bound: bool) -> list[str]:
         """Say which node owns the slot's block (its run of neighbouring slots), and any limit on serving it."""
-        block = self._node.inspect.block_at(slot, now)
-        if block is not None and block.state == BlockState.CLAIMED:
-            sentences = [f"Its block belongs to {node_text(self._node.inspect, block.owner_address)}."]
-        elif block is not None and block.state == BlockState.OURS:
-            sentences = [] if is_bound else [f"It has no lease here: {availability(self._node.inspect, slot, now)}."]
-            sentences.append("Its block belongs to this server.")
-        else:
-            sentences = [] if is_bound else ["It has no lease. A server claims it when it needs more."]
-        if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
-            sentences.append(f"For it, this server is {block.service}: {block.meaning}.")
-        return sentences
+        inspect = self._node.inspect
+        block = inspect.block_at(slot, now)
+        is_elsewhere = inspect.shares_pool and block is not None and block.state != BlockState.OURS
+        sentences = [] if is_bound or is_elsewhere else [f"It has no lease here: {availability(inspect, slot, now)}."]
+        if inspect.shares_pool and block is not None and block.state in (BlockState.OURS, BlockState.CLAIMED):
+            owner = node_text(inspect, block.owner_address) if is_elsewhere else "this server"
+            sentences.append(f"Its block belongs to {owner}.")
+        return sentences + describe_service(block)
 
     def client(self, duid: bytes) -> replies.LocalExplanation:
         """Describe the client with a DUID."""

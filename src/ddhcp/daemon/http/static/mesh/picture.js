@@ -60,7 +60,7 @@ function stateOf(tile) {
 // `load`: the tile's devices as a fraction of those of the busiest node.
 function Tile({ tile, detail, isNamed, load, ...link }) {
   const search = tile.name || tile.address;
-  const target = tile.number ? href("devices", "", { search, sort: "node", show: "current" }) : href("servers", "", { search });
+  const target = tile.number ? href("devices", "", { node: search }) : href("servers", "", { search });
   const label = `${nodeName(tile)}${tile.state === "this node" ? " (this node)" : ""}: ${stateOf(tile)}`;
   const figure = isMissing(tile) ? "✕" : count(tile.number);
   return html`

@@ -5,7 +5,7 @@ import { Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, dateAndTime, duration, INFINITE_S, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, entryRequest, removeEntry } from "../forms.js";
-import { Action, Empty, Facts, Head, Loading, Panel, Pill } from "../parts.js";
+import { Action, Empty, Facts, Head, Loading, Panel, Pill, Prose } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html } from "../view.js";
 
@@ -14,9 +14,6 @@ const MAX_SUBJECTS = 5; // by which a device's reservations are looked up
 const LEVELS = { reserved: "fixed", leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning", refused: "warning" };
 
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
-
-// The second digit of a locally administered MAC address has the bit 2 set.
-export const vendorOf = ({ maker, mac }) => maker ?? (/^.[26AE]/i.test(mac ?? "") ? "private address" : null);
 
 // The API calls a device without a lease "reserved" even if it has only a name or options.
 function stateOf({ state, why_not: whyNot, reserved }) {
@@ -80,18 +77,18 @@ export const deny = (mac) => openChange({
   done: "Device denied.",
 });
 
-const allow = (mac) => openChange({
-  title: `Allow ${mac}`,
-  help: "Removes the device from the deny list on all servers.",
-  request: () => ({ method: "DELETE", path: `denied/${mac}` }),
+const allow = (device, subject) => openChange({
+  title: `Allow ${deviceName(device)}`,
+  help: "Lifts the device's denial on all servers.",
+  request: () => ({ method: "DELETE", path: `denied/${subject}` }),
   action: "Allow",
   done: "Device allowed.",
 });
 
-// A device that its reservation knows by name may change its MAC address, so the reservation itself is denied.
+// Edits the reservation itself: a device that it knows by name may change its MAC address.
 const setDenial = (device, { key }, action) => openChange({
   title: `${action} ${deviceName(device)}`,
-  help: `This holds whichever MAC address the device has. ${action === "Deny" ? DENIAL : ""}`,
+  help: `This holds for whichever device matches the reservation. ${action === "Deny" ? DENIAL : ""}`,
   request: () => entryRequest({ form: "reservation", key, values: { deny: action === "Deny" ? "true" : "" } }),
   action,
   isDestructive: action === "Deny",
@@ -178,12 +175,13 @@ function Lease({ lease, options }) {
     </li>`;
 }
 
-function Leases({ device: { leases, refusal }, options, move }) {
+function Leases({ device: { leases, refusal }, options, move, denial }) {
   const runningFirst = leases.toSorted((a, b) => (b.state === "leased") - (a.state === "leased"));
   return html`
     <${Panel} id="leases" aria-label="Addresses">
       ${refusal && html`<p class="warning">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
-      ${move && html`<p id="move" class="warning">${plain(move)}</p>`}
+      ${denial && !refusal && html`<p id="denial" class="warning">${plain(denial)}</p>`}
+      ${move && html`<p id="move" class="warning"><${Prose} text=${move} /></p>`}
       ${!refusal && leases.length === 0 && html`<${Empty}>This device has no lease.<//>`}
       <ul class="entries">
         ${runningFirst.map((lease) => html`<${Lease} key=${lease.address} lease=${lease} options=${options[lease.address]} />`)}
@@ -221,14 +219,14 @@ function PastLease(row) {
   const holder = row.mac ?? row.duid;
   return html`
     <li>
-      <p><a href=${href("devices", row.address)}>${row.address}</a> · <a href=${href("devices", holder)}>${holder}</a> ${plain(row.hostname ?? "")}</p>
+      <p><a href=${href("devices", row.address)}>${row.address}</a> · <a href=${href("devices", holder)}>${holder}</a> ${plain([...new Set([row.label, row.hostname])].filter(Boolean).join(" · "))}</p>
       <p class="quiet small">${plain([`${dateAndTime(row.began_at)}, ${end}`, row.node, port && `port ${port}`].filter(Boolean).join(" · "))}</p>
     </li>`;
 }
 
 export function History({ subject, at = "", title = "History" }) {
-  const time = Math.floor(new Date(at) / 1000);
-  const loaded = useData(withQuery(`past/${encodeURIComponent(subject)}`, { at: time >= 0 ? time : "" }), { everyMs: 60000 });
+  const time = Math.floor(new Date(at) / 1000); // the beginning of a minute
+  const loaded = useData(withQuery(`past/${encodeURIComponent(subject)}`, time >= 0 ? { at: time, until: time + 59 } : {}), { everyMs: 60000 });
   const { history = [], history6 = [], silent = [], kept_s: kept } = loaded.data ?? {};
   const rows = [...history, ...history6].toSorted((a, b) => b.began_at - a.began_at);
   const isOff = kept === 0 || loaded.error?.status === 409;
@@ -249,22 +247,29 @@ export function History({ subject, at = "", title = "History" }) {
     <//>`;
 }
 
+// A device that is denied by its class has no button: that is changed on the page of classes.
 function DenyOrAllow({ device, entries }) {
-  if (device.on_deny_list) return html`<${Action} run=${() => allow(device.mac)}>Allow<//>`;
+  const button = (action, run) => html`<${Action} run=${run}>${action}<//>`;
+  if (device.on_deny_list) return button("Allow", () => allow(device, device.mac));
+  const denying = entries.find(({ values }) => values.deny === "true");
+  if (denying && isByClientId(device) && !denying.values.called) return button("Allow", () => allow(device, device.id));
+  if (denying) return button("Allow", () => setDenial(device, denying, "Allow"));
+  if (device.state === "denied") return null;
   const called = entries.find(({ values }) => values.called);
-  if (called) {
-    const action = called.values.deny === "true" ? "Allow" : "Deny";
-    return html`<${Action} run=${() => setDenial(device, called, action)}>${action}<//>`;
-  }
-  if (device.state === "denied" && isByClientId(device)) return html`<${Action} run=${() => allow(device.id)}>Allow<//>`;
-  return html`<${Action} run=${() => deny(device.id)}>Deny<//>`;
+  return button("Deny", () => (called ? setDenial(device, called, "Deny") : deny(device.id)));
+}
+
+// The history knows addresses, MAC addresses, DUIDs and host names, but no labels or client identifiers.
+function nameInHistory(subject, device) {
+  if (!device || device.leases.some(({ address }) => address === subject)) return subject;
+  const isByMac = device.mac && !isByClientId(device) && !device.leases.some(({ called }) => called);
+  return (isByMac ? device.mac : device.addresses[0] ?? device.duid) ?? subject;
 }
 
 export function Device({ subject, query }) {
   const loaded = useData(devicePath(subject));
-  const { device, because = [], decisions = [], decisions6 = [], dns, move, dns_names: names = [], options_by_address: options } = loaded.data ?? {};
+  const { device, because = [], decisions = [], decisions6 = [], dns, move, denial, dns_names: names = [], options_by_address: options } = loaded.data ?? {};
   const own = useData(loaded.data && (device ? reservationsPath(device) : entriesPath("reservation", subject)));
-  const inHistory = (subject.startsWith("id:") && device?.addresses[0]) || subject; // the history has no client identifiers
   const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
   const [seen, why] = device ? lastSeen(device) : [];
   const hasReservation = own.data && (own.data.entries.length > 0 || device?.is_local);
@@ -281,23 +286,23 @@ export function Device({ subject, query }) {
     <${Loading} ...${loaded} />
     <div class="columns">
       ${device && html`
-        <${Leases} device=${device} options=${options} move=${move} />
+        <${Leases} device=${device} options=${options} move=${move} denial=${denial} />
         <${Panel} id="device" title="Device" tools=${!isServed && html`<${State} device=${device} />`}>
           <${Facts} rows=${[
             ["Host name", device.hostname && plain(device.hostname)],
             ["DNS name", plain(names.join(", ") || dns || "")],
             ["MAC address", device.mac && (isByClientId(device) ? `${device.mac} (shared with other devices)` : device.mac)],
             ["Client identifier", device.identifier["client-id"]], ["DUID", device.duid],
-            ["Vendor", vendorOf(device)], ["Last seen", why ?? seen],
+            ["Vendor", device.vendor], ["Last seen", why ?? seen],
           ]} />
         <//>`}
       ${hasReservation && html`<${Reservations} device=${device} ...${own.data} />`}
       ${loaded.data && html`
         <details id="decisions" class="panel" open=${!isServed}>
           <summary>How it is served</summary>
-          <ul class="reasons">${because.map((text) => html`<li>${plain(text)}</li>`)}</ul>
+          <ul class="reasons">${because.map((text) => html`<li><${Prose} text=${text} /></li>`)}</ul>
           ${recent.length > 0 && html`<h3>Recent decisions of this server</h3><ol class="entries small">${recent.map(Decision)}</ol>`}
         </details>`}
-      <${History} subject=${inHistory} at=${query.at} />
+      ${(loaded.data || loaded.error) && html`<${History} subject=${nameInHistory(subject, device)} at=${query.at} />`}
     </div>`;
 }

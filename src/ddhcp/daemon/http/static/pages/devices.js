@@ -8,7 +8,7 @@ import { editEntry } from "../forms.js";
 import { Action, Button, Empty, Head, Loading, Panel, Pill, showNotice, SortHeadings } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useEffect, useLayoutEffect, useState } from "../view.js";
-import { deny, deviceName, History, lastSeen, reserve, State, vendorOf } from "./device.js";
+import { deny, deviceName, History, lastSeen, reserve, State } from "./device.js";
 import { allSubnets, subnetLabel } from "./subnets.js";
 
 const PAGE = 100;
@@ -57,32 +57,43 @@ function timeLeft({ leases }) {
   return lease.expires_in_s >= INFINITE_S ? "never expires" : `${duration(lease.expires_in_s)} left`;
 }
 
-function Row({ device }) {
+let place = null; // {hash, row}: where the reader of a list goes on, after Back or Show more
+
+function usePlace(isLoaded) {
+  useEffect(() => {
+    if (!isLoaded || place?.hash !== location.hash) return;
+    document.querySelectorAll("#devices a.name")[place.row]?.focus();
+    place = null;
+  }, [isLoaded]);
+}
+
+function Row({ device, row }) {
   const { label, hostname, addresses, reserved, refusal } = device;
   const more = addresses.length - MAX_ADDRESSES;
   const [seen, why] = lastSeen(device);
+  const mayReserve = device.state === "refused" || (device.state === "leased" && !reserved.length && !device.is_local);
+  const button = mayReserve && html`
+    <${Action} class="small" run=${() => reserve(device)} aria-label=${`Reserve ${refusal ? `for ${deviceName(device)}` : addresses[0]}`}>Reserve<//>`;
   return html`
     <tr>
       <td>
-        <a class="name" href=${href("devices", device.id)}>${deviceName(device)}</a>
+        <a class="name" href=${href("devices", device.id)} onClick=${() => { place = { hash: location.hash, row }; }}>${deviceName(device)}</a>
         ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
-        ${vendorOf(device) && html`<p class="quiet small clip narrow">${vendorOf(device)}</p>`}
+        ${device.vendor && html`<p class="quiet small clip narrow">${device.vendor}</p>`}
         ${device.node && isInMesh(status.get().data) && html`<p class="quiet small clip place">at ${plain(device.node)}</p>`}
         ${refusal && html`<p class="quiet small">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
+        ${refusal && html`<p class="narrow">${button}</p>`}
       </td>
       <td class="addresses mono">
         ${addresses.slice(0, MAX_ADDRESSES).map((address) => html`
           <p class=${address.includes(":") ? "ipv6" : null}>${address}${reserved.includes(address) && device.state !== "reserved" && html` <${Pill} level="fixed">reserved<//>`}</p>`)}
         ${more > 0 && html`<p class="quiet">and ${count(more)} more</p>`}
       </td>
-      <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${vendorOf(device)}</p></td>
+      <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${device.vendor}</p></td>
       <td class="widest clip server" title=${device.node && plain(device.node)}>${plain(device.node)}</td>
       <td class="wide" title=${why}><p>${seen}</p><p class="quiet small clip">${timeLeft(device)}</p></td>
       <td class="state"><${State} device=${device} /></td>
-      <td class="wide end">
-        ${(device.state === "refused" || (device.state === "leased" && !reserved.length && !device.is_local)) && html`
-          <${Action} class="small" run=${() => reserve(device)} aria-label=${`Reserve ${refusal ? `for ${deviceName(device)}` : addresses[0]}`}>Reserve<//>`}
-      </td>
+      <td class="wide end">${button}</td>
     </tr>`;
 }
 
@@ -93,11 +104,11 @@ function Table({ devices, sort = "address", descending }) {
         <${SortHeadings} columns=${COLUMNS} sort=${sort} descending=${descending} />
         <th class="wide">State</th><th class="wide"><span class="hidden">Actions</span></th>
       </tr></thead>
-      <tbody>${devices.map((device) => html`<${Row} key=${device.id} device=${device} />`)}</tbody>
+      <tbody>${devices.map((device, row) => html`<${Row} key=${device.id} device=${device} row=${row} />`)}</tbody>
     </table>`;
 }
 
-function Filters({ search = "", show = "current", subnet = "", total }) {
+function Filters({ search = "", show = "current", subnet = "", node, total }) {
   const [text, setText] = useState(search);
   const { data } = useData(total === undefined ? null : "subnets", { everyMs: 60000 }); // the devices come first
   const options = new Map([["", "All subnets"], [subnet, subnet || "All subnets"], ...allSubnets(data).map((each) => [each.network, subnetLabel(each)])]);
@@ -108,7 +119,7 @@ function Filters({ search = "", show = "current", subnet = "", total }) {
   }, [text, search]);
   async function openOnlyMatch(typed) {
     setQuery({ search: typed });
-    const { devices } = await get(withQuery("devices", { search: typed.trim(), show, subnet, limit: 2 }));
+    const { devices } = await get(withQuery("devices", { search: typed.trim(), show, subnet, node, limit: 2 }));
     if (devices.length === 1) location.assign(href("devices", devices[0].id));
   }
   const select = (name, label, value, choices) => html`
@@ -121,6 +132,7 @@ function Filters({ search = "", show = "current", subnet = "", total }) {
         value=${text} onInput=${({ target }) => setText(target.value)} onKeyDown=${({ key, target }) => key === "Enter" && openOnlyMatch(target.value).catch(console.warn)} />
       ${select("show", "Kind of devices", show, Object.entries(SHOWN))}
       ${select("subnet", "Subnet", subnet, [...options])}
+      ${node && select("node", "Server", node, [["", "All servers"], [node, `At ${plain(node)}`]])}
       <span id="total" class="quiet" role="status">${total === undefined ? "…" : count(total)}</span>
     </div>`;
 }
@@ -134,16 +146,21 @@ function isAddress(text) {
   }
 }
 
-export function Devices({ query: { search, show: chosen, subnet, sort, descending, at } }) {
+export function Devices({ query: { search, show: chosen, subnet, node, sort, descending, at, rows } }) {
   const address = search && isAddress(search.trim()) ? search.trim() : null;
   const show = (chosen === "reserved" ? "fixed" : chosen) ?? (search ? "all" : undefined); // a search finds absent devices too, after the present ones
-  const [limit, setLimit] = useState(PAGE);
-  const path = withQuery("devices", { search: search?.trim(), show, subnet, sort, descending, limit });
-  const isPlain = !search && !subnet && !sort && limit === PAGE;
+  const limit = Math.min(MAX_ROWS, Math.max(PAGE, parseInt(rows, 10) || 0));
+  const path = withQuery("devices", { search: search?.trim(), show, subnet, node, sort, descending, limit });
+  const isPlain = !search && !subnet && !node && !sort && limit === PAGE;
   const loaded = useData(path, { firstPath: isPlain && `${path}&quick=true` });
   const { devices = [], total, nodes } = loaded.data ?? {};
   const isWhole = loaded.data && !loaded.isStale;
   const gaps = isWhole ? gapsOf(nodes) : [];
+  usePlace(isWhole);
+  function showMore() {
+    setQuery({ rows: limit + PAGE });
+    place = { hash: location.hash, row: limit };
+  }
   return html`
     <${Head} title="Devices">
       <${Action} class="primary" run=${() => editEntry({ form: "reservation", title: "Add a reservation" })}>Add reservation<//>
@@ -151,17 +168,17 @@ export function Devices({ query: { search, show: chosen, subnet, sort, descendin
       <${Action} run=${importFile} aria-label="Import reservations">Import<//>
     <//>
     <${Panel}>
-      <${Filters} search=${search} show=${show} subnet=${subnet} total=${isWhole ? total : undefined} />
+      <${Filters} search=${search} show=${show} subnet=${subnet} node=${node} total=${isWhole ? total : undefined} />
       ${gaps.length > 0 && html`<p id="missing" class="warning">The list may be incomplete: ${shortList(gaps)}.</p>`}
       <${Loading} data=${isWhole || devices.length} error=${loaded.error} />
       ${devices.length > 0 && html`<${Table} devices=${devices} sort=${sort} descending=${descending} />`}
       ${isWhole && !total && html`
         <${Empty}>
-          ${search || subnet || show ? "No device matches. " : "No device has a lease or a reservation yet."}
+          ${search || subnet || node || show ? "No device matches. " : "No device has a lease or a reservation yet."}
           ${search && html`<a href=${href("devices", search.trim())}>Look up ${plain(search)}</a> in the history and recent decisions.`}
         <//>`}
       ${isWhole && total > limit && (limit < MAX_ROWS
-        ? html`<button type="button" onClick=${() => setLimit(limit + PAGE)}>Show more</button>`
+        ? html`<button type="button" onClick=${showMore}>Show more</button>`
         : html`<${Empty}>Search or filter to find the other devices.<//>`)}
     <//>
     ${address && html`<${History} key=${address} subject=${address} at=${at} title=${`Who had ${plain(address)}`} />`}

@@ -40,7 +40,7 @@ function Row({ node }) {
         <${Pill} level=${LEVELS[node.state]}>${node.state}<//>
         ${node.can_retire && html`<${Remedy} command="retire" node=${name} isSmall />`}
       </div></td>
-      <td>${node.devices ? html`<a href=${href("devices", "", { search: name, sort: "node", show: "current" })}>${devices}</a>` : devices}</td>
+      <td>${node.devices ? html`<a href=${href("devices", "", { node: name })}>${devices}</a>` : devices}</td>
       <td title="The node's part of the pool, leased or spare">${node.share === null ? "–" : count(node.addresses)}<span class="narrow"> addresses</span></td>
       <td>${lastContact(node)}</td>
     </tr>`;
