@@ -7,11 +7,12 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.core.authority.partners import Partners
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.campaign import Campaign
 from ddhcp.sim.families import LAN_FAMILIES
-from ddhcp.sim.fault import MOVE, PEER_DOWN, PERMANENT, SPLIT, Fault
+from ddhcp.sim.fault import LEAVE, MOVE, PEER_DOWN, PERMANENT, RUSH, SPLIT, Fault
 from ddhcp.sim.lan.simulation import LanSimulation
 from ddhcp.sim.main import main
 from ddhcp.sim.setup import Setup
@@ -23,7 +24,7 @@ NET = 0x0A000000
 END = 20_000.0
 SEGMENT = Segment(NET, range(NET + 100, NET + 120), 3600, range(20), reservations=((0, NET + 50),))
 LAN = Lan((SEGMENT,), answers_probes=False)
-NEVER = replace(LAN, has_peer_down_timer=False)
+WITH_TIMER = replace(LAN, peer_down_after_s=7300)
 PAIR = Setup(
     nodes=2, clients=20, lan=LAN, lease_s=3600, heartbeat_s=60.0, pool_prefix_len=24, acts_randomly=False, safety_s=END
 )
@@ -86,8 +87,8 @@ def test_a_shortened_or_refused_renewal_is_reported(option: int, value: bytes, e
 
 @pytest.mark.slow
 @pytest.mark.first_case_in_ci
-@pytest.mark.parametrize(("how", "is_declared"), [("crash", False), ("stop", False), ("stop", True)])
-def test_a_client_of_a_dead_partner_is_to_be_believed_unless_the_survivor_has_handed_over(how, is_declared) -> None:
+@pytest.mark.parametrize(("how", "is_declared"), [("crash", True), ("crash", False), ("stop", True)])
+def test_a_client_of_a_dead_partner_is_to_be_believed_once_that_partner_is_declared_down(how, is_declared) -> None:
     """Client 5 gets its lease while the survivor is off, and hears no answer until that lease has expired."""
     faults = [Fault(how, 500.0, 3100.0, (1,)), arrive(2000.0, 5), DEATH]
     simulation = pair(*faults, *[Fault(PEER_DOWN, 3400.0, 3400.0, (0,))] * is_declared, lead_time_s=3600)
@@ -98,7 +99,7 @@ def test_a_client_of_a_dead_partner_is_to_be_believed_unless_the_survivor_has_ha
             deliver(host, message, granter)
 
     simulation.answer = answer
-    assert ("I12" in run(simulation).invariants()) == (how == "crash" or is_declared)
+    assert ("I12" in run(simulation).invariants()) == is_declared
 
 
 def test_missing_replicas_are_reported() -> None:
@@ -133,7 +134,7 @@ def test_a_message_storm_ends_the_run() -> None:
 @pytest.mark.slow
 def test_peer_down_gives_the_survivor_the_rest_of_the_range() -> None:
     def served(*faults: Fault) -> int:
-        simulation = pair(DEATH, *faults, arrive(5000.0, *range(5, 20)), lan=NEVER)
+        simulation = pair(DEATH, *faults, arrive(5000.0, *range(5, 20)))
         assert run(simulation).violations == []
         return sum(client.holds_address for client in simulation.clients.values())
 
@@ -141,11 +142,33 @@ def test_peer_down_gives_the_survivor_the_rest_of_the_range() -> None:
 
 
 @pytest.mark.slow
-def test_a_long_split_gives_duplicates_only_with_the_peer_down_timer() -> None:
+def test_a_long_split_gives_duplicates_only_with_a_peer_down_timer() -> None:
     small = replace(SEGMENT, addresses=range(NET + 100, NET + 112))
     faults = Fault(SPLIT, 3000.0, END, (0,)), arrive(15_000.0, *range(5, 20))
-    assert run(pair(*faults, lan=replace(LAN, segments=(small,)))).duplicate_seconds > 0
-    assert run(pair(*faults, lan=replace(NEVER, segments=(small,)))).violations == []
+    assert run(pair(*faults, lan=replace(WITH_TIMER, segments=(small,)))).duplicate_seconds > 0
+    assert run(pair(*faults, lan=replace(LAN, segments=(small,)))).violations == []
+
+
+@pytest.mark.slow
+@pytest.mark.interpreted
+def test_a_survivor_that_forgets_at_a_restart_what_it_has_leased_alone_is_reported(monkeypatch) -> None:
+    def violated() -> list[str]:
+        visitors = tuple(range(5, 20))
+        restart = Fault("crash", 4200.0, 4210.0, (1,))
+        faults = arrive(4000.0, *visitors), Fault(LEAVE, 4100.0, 4100.0, clients=visitors), restart
+        return run(pair(DEATH, *faults, Fault(RUSH, 15_000.0, 15_030.0, clients=visitors))).invariants()
+
+    assert violated() == []
+    monkeypatch.setattr(Partners, "are_all_missing", False)
+    assert violated() == ["I14"]
+
+
+@pytest.mark.slow
+@pytest.mark.interpreted
+def test_a_split_shows_the_duplicate_of_a_server_that_believes_clients_before_a_declaration(monkeypatch) -> None:
+    monkeypatch.setattr(Partners, "may_have_granted_unseen", lambda *_: True)
+    campaign = Campaign("split", {"nodes": 2, "clients": 12, "lease_s": 43200})
+    assert any("I1" in campaign.run(seed)[0].invariants() for seed in range(5))
 
 
 @pytest.mark.slow

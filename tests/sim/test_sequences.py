@@ -18,50 +18,53 @@ from support.repetitions import repeated_after
 
 HARD = [
     ("routed", "stop1 cut-sync cut-lan start1 time"),
-    ("cable-never", "stop-all cut-sync start0 start1"),
-    ("cable", "crash1 peer-down@0 time cut-sync start1"),
-    ("one-link-never", "stop1 crash0 start1 peer-down@1 time"),
+    ("cable", "stop-all cut-sync start0 start1"),
+    ("cable-timer", "crash1 peer-down@0 time cut-sync start1"),
+    ("one-link", "stop1 crash0 start1 peer-down@1 time"),
     ("one-link", "stop1 reserve reserve start1"),
     ("one-link", "crash1 clone1 start-blocked1"),
-    ("one-link", "crash1 time"),
+    ("one-link-timer", "crash1 time"),
     ("one-link", "stop0 cut-lan clone0 start0"),
     ("cable", "stop0 retire@1 cut-sync start-blocked0"),
-    ("one-link", "stop-all time start0 crash0"),
-    ("one-link", "stop-all time start-behind0"),
+    ("one-link-timer", "stop-all time start0 crash0"),
+    ("one-link-timer", "stop-all time start-behind0"),
     ("routed", "stop0 retire@1 reserve stop1"),
-    ("one-link-never", "cut-lan reserve crash0 peer-down@1"),
-    ("cable", "stop-all start-blocked1 crash1 start-behind0 clone1 start1 time"),
-    ("one-link-never", "cut-lan peer-down@0 retire@0 retire@1"),
+    ("one-link", "cut-lan reserve crash0 peer-down@1"),
+    ("cable-timer", "stop-all start-blocked1 crash1 start-behind0 clone1 start1 time"),
+    ("one-link", "cut-lan peer-down@0 retire@0 retire@1"),
     ("routed", "stop1 cut-sync start1 reserve"),
     ("lived-in", "cut-lan reserve move-range"),
     ("lived-in", "revert0"),
     ("routed", "crash1 revert1"),
     ("cable", "stop1 start-replaced1 stop0 start-replaced0"),
     ("one-link", "crash0 start-corrupt0"),
-    ("cable-never", "deafen1 repair-one-way"),
-    ("one-link", "deafen0 time"),
-    ("one-link-never", "deafen0 peer-down@0"),
+    ("cable", "deafen1 repair-one-way"),
+    ("one-link-timer", "deafen0 time"),
+    ("one-link", "deafen0 peer-down@0"),
     ("routed", "deafen0 retire@0"),
-    ("one-link", "deafen0 retire@0 time"),
+    ("one-link-timer", "deafen0 retire@0 time"),
     ("one-link", "deafen0 peer-down@0 crash0"),
-    ("cable", "deafen0 cut-lan time"),
+    ("cable-timer", "deafen0 cut-lan time"),
     ("one-link", "move-range revert0 stop-all"),
-    ("lived-in", "stop1 revert1 time"),
+    ("lived-in-timer", "stop1 revert1 time"),
     ("lived-in", "deafen1 stop1 start-corrupt1"),
-    ("one-link-never", "cut-lan stop1 start-replaced1"),
-    ("one-link-never", "deafen0 peer-down@0 revert0 time"),
-    ("one-link-never", "deafen1 crash0 start-corrupt0 retire@1"),
+    ("one-link", "cut-lan stop1 start-replaced1"),
+    ("one-link", "deafen0 peer-down@0 revert0 time"),
+    ("one-link", "deafen1 crash0 start-corrupt0 retire@1"),
     ("lived-in", "stop-all start-corrupt0 deafen0 start1"),
-    ("lived-in", "time deafen1 crash1 start-corrupt1"),
+    ("lived-in-timer", "time deafen1 crash1 start-corrupt1"),
     ("lived-in", "deafen0 peer-down@0 crash0 start-replaced0"),
     ("one-link", "deafen0 retire@0 stop-all start-blocked1"),
     ("lived-in", "stop1 retire@0 deafen0 start-blocked1"),
-    ("cable-never", "deafen0 retire@0 cut-sync time"),
-    ("one-link", "crash0 retire@1 deafen1 time start0"),
+    ("cable", "deafen0 retire@0 cut-sync time"),
+    ("one-link-timer", "crash0 retire@1 deafen1 time start0"),
     ("one-link", "stop-all start-corrupt0"),
     ("routed", "stop-all start-replaced0"),
     ("routed", "stop0 cut-sync start-replaced0"),
-    ("lived-in", "crash0 crash1 start0 peer-down@0 time"),
+    ("lived-in-timer", "crash0 crash1 start0 peer-down@0 time"),
+    ("one-link", "cut-lan time crash0 start0 time"),
+    ("one-link", "crash1 time crash0 start0 time"),
+    ("lived-in", "cut-lan time stop1 start1 time"),
 ]
 RARE = ("revert", "deafen", "start-corrupt", "start-replaced")  # with these, there are twice as many pairs of events
 PLAIN = [name for name, layout in LAYOUTS.items() if not layout.is_lived_in]
@@ -88,6 +91,10 @@ def serves_nothing_after_a_stop(authority, address, now, node_for=Authority.node
     return None if authority._standing.is_back_from_stop else node_for(authority, address, now)
 
 
+def always(*_):
+    return True
+
+
 def nothing(*_):
     return None
 
@@ -99,6 +106,8 @@ def nothing(*_):
         ("P1", "routed", "stop1 cut-sync cut-lan start1", (Authority, "node_for", serves_nothing_after_a_stop)),
         ("P2", "cable", "crash1 peer-down@0 time cut-sync start1", (Partners, "outranks", nothing)),
         ("P2", "one-link", "stop-all start-corrupt0", (Standing, "wait", nothing)),
+        ("P2", "one-link", "cut-lan time", (Partners, "may_have_granted_unseen", always)),
+        ("P3", "one-link", "crash1 time", (Partners, "cannot_have", nothing)),
         ("P3", "one-link", "stop1 start1", (Standing, "become_current", nothing)),
     ],
 )

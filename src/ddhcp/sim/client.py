@@ -24,6 +24,7 @@ from .observer import Observer
 from .topology import VENDOR_CLASS, client_chaddr, is_in_class
 
 CLIENT_DELAY_S = 0.001
+PRETENCE_S = 20.0  # what is left of a lease from another network
 # By the type of option 61: the bytes before the MAC. Type 255 has an IAID and the header of a DUID-LL (RFC 4361).
 _CLIENT_ID_PREFIXES = {1: b"\x01", 255: b"\xff\0\0\0\x01\0\x03\0\x01"}
 
@@ -190,6 +191,15 @@ class Client(LeaseClient[Answer]):
         self.change_mac()
         self._remember_another_network()
         self.join(host)
+
+    def pretend(self, host: Host, address: int) -> None:
+        """Become a new device that rebinds the address which it got on another network with the same prefix."""
+        self.change_mac()
+        self.host = host
+        self.waiting_since = None
+        self.address = Address(address)
+        self.lease_ends_at = self.engine.now + PRETENCE_S
+        self.begin(ClientState.REBINDING, self.engine.now)
 
     def change_mac(self) -> None:
         """Take a new hardware address, and give up the lease of the old one."""

@@ -19,6 +19,8 @@ FAULT_KINDS = (
 # Kinds that only scripts use.
 RUSH = "rush"  # new clients replace existing ones
 MOVE = "move"  # clients connect to the client networks of the named nodes
+CROSS = "cross"  # clients are carried to the side of the named nodes, and do not notice
+PRETEND = "pretend"  # new devices rebind addresses that they never had here
 LEAVE = "leave"  # clients go offline without releasing their leases
 FREEZE = "freeze"  # a virtual machine is saved and restored; only its wall clock advances
 SNAPSHOT = "snapshot"  # a machine's disk is copied
@@ -35,7 +37,7 @@ RETIRE = "retire"  # the operator retires a machine's node; after a CLONE, the n
 UNPLUG = "unplug"  # a machine runs, but reaches neither servers nor clients
 
 # Kinds that occur in normal operation. The checks do not count them as disturbances.
-HARMLESS = frozenset((RUSH, MOVE, LEAVE, RELEASE, VISITS, EDIT, SNAPSHOT, UPGRADE))
+HARMLESS = frozenset((RUSH, MOVE, CROSS, PRETEND, LEAVE, RELEASE, VISITS, EDIT, SNAPSHOT, UPGRADE))
 
 # Faults that make a running node unreachable.
 ISOLATING = frozenset(

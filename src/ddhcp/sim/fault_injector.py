@@ -15,6 +15,7 @@ from .fault import (
     AFTER_COMMIT,
     BEFORE_COMMIT,
     CLONE,
+    CROSS,
     EDIT,
     FREEZE,
     HARMLESS,
@@ -23,6 +24,7 @@ from .fault import (
     NEW_MAC,
     PEER_DOWN,
     PERMANENT,
+    PRETEND,
     RELEASE,
     RETIRE,
     ROLLBACK,
@@ -60,6 +62,7 @@ class FaultInjector:
             SNAPSHOT: self._snapshot, ROLLBACK: self._rollback, SPLIT: self._split, PEER_DOWN: self._peer_down,
             UPGRADE: self._upgrade, EDIT: self._edit, VISITS: self._visits, UNPLUG: self._unplug,
             RELEASE: self._leave, NEW_MAC: self._new_mac, CLONE: self._clone, RETIRE: self._retire,
+            CROSS: self._cross, PRETEND: self._pretend,
         }  # fmt: skip
         self._impairments: dict[int, Fault] = {}
         self._snapshots: dict[int, Disk] = {}
@@ -310,6 +313,19 @@ class FaultInjector:
 
     def _join(self, client: Client, host: Host) -> None:
         client.move(self._simulation.surviving(host, self._rng))
+
+    def _cross(self, fault: Fault, number: int) -> None:
+        for client in self._clients(fault):
+            if client.host is not None:
+                client.host = self._destination(fault)
+
+    def _pretend(self, fault: Fault, number: int) -> None:
+        """Let each client say that it has another device's address, or any of the range."""
+        simulation = self._simulation
+        for client in self._clients(fault):
+            any_address = self._rng.choice(simulation.configurations.on_node(0, client.number).addresses)
+            address = self._rng.choice((simulation.address_in_use(client), 0)) or any_address
+            client.pretend(self._destination(fault), address)
 
     def _leave(self, fault: Fault, number: int) -> None:
         for client in self._clients(fault):

@@ -12,7 +12,7 @@ import math
 from dataclasses import dataclass, field
 
 from ..core import NodeConfig, Pool
-from ..core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, NEVER
+from ..core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S
 from ..core.policy import Policy
 from ..core.safeguards import Safeguard
 from ..primitives.identifiers import Address, BlockIndex
@@ -181,16 +181,11 @@ class Setup:
             lease_time_s=self.lease_s if segments[0].has_subnet else segments[0].lease_s,
             lead_time_s=self.lead_time_s,
             heartbeat_s=self.heartbeat_s,
-            peer_down_after_s=self._peer_down_after_s(),
+            peer_down_after_s=self.lan.peer_down_after_s if self.lan else None,
             policy=policy_of(segments) if needs_policy else Policy(),
             keys=KeyRing(_KEY, (_KEY,)) if self.lan and (self.lan.has_key or self.lan.is_routed) else None,
             without=frozenset(safeguard for safeguard in Safeguard if safeguard.value in self.without),
         )
-
-    def _peer_down_after_s(self) -> int | None:
-        if self.lan is None:
-            return None
-        return self.lan.peer_down_after_s if self.lan.has_peer_down_timer else NEVER
 
     def replaced(self, **changes: object) -> Setup:
         """Return a copy of the simulation setup with some fields changed."""

@@ -282,11 +282,10 @@ class Lan:
     segments: tuple[Segment, ...]
     has_sync_cable: bool = False  # otherwise the server link is the first client interface
     answers_probes: bool = True  # conflict detection hides duplicates, so some runs go without
-    has_peer_down_timer: bool = True  # false for the setting "never"
     loss: float = 0.0  # of the packets on every link
     delay_s: float = 0.0  # the longest random delay on every link
     has_key: bool = False  # routed servers always have one
-    peer_down_after_s: int | None = None  # the timer, if it is not the default
+    peer_down_after_s: int | None = None  # by default, only the operator declares a server down
 
     @property
     def is_routed(self) -> bool:

@@ -26,11 +26,16 @@ LAN_FAMILIES = {
     LanFamily("disks", (DISKS, DISKS)): "LAN: disks are lost, rolled back or full",
     LanFamily("cable", ((Script.power_loss, Script.server_link_failure),) * 2, cable_share=1.0):
         "LAN: a dedicated server link fails or loses its carrier",
-    LanFamily("peer-down", ((Script.peer_down,),), never_share=0.7):
-        "LAN: the operator declares a server down, and it returns",
-    LanFamily("never", (PARTITIONS, PARTITIONS), never_share=1.0): "LAN: long partitions without a peer-down timer",
+    LanFamily("peer-down", ((Script.peer_down,),)): "LAN: the operator declares a server down, and it returns",
+    LanFamily("partitions", (PARTITIONS, PARTITIONS), timer_share=0.0): "LAN: partitions of up to five lease times",
+    LanFamily("split", ((Script.long_split,),), timer_share=0.0, relay_share=0.2, is_untidy=True):
+        "LAN: a split of up to a week, with visitors, regulars and devices that change sides",
+    LanFamily(
+        "ipv6-split", ((Script.long_split,),), timer_share=0.0, relay_share=0.2, segments=3, is_untidy=True,
+        has_ipv6=True,
+    ): "LAN: such a split with IPv6 addresses and delegated prefixes",
     LanFamily("outages", (ANY,) * 4): "LAN: four outages of any kind in a row",
-    LanFamily("cascade", (WITHOUT_DATA_LOSS,) * 3, death_share=0.6, never_share=1.0, between=Script.brief_calm):
+    LanFamily("cascade", (WITHOUT_DATA_LOSS,) * 3, death_share=0.6, timer_share=0.0, between=Script.brief_calm):
         "LAN: each outage begins within seconds of the last one's end",
     LanFamily("clocks", (CLOCKS, CLOCKS)): "LAN: servers are paused, or the survivor's clock is stepped",
     LanFamily("relays", (ANY, ANY), relay_share=1.0): "LAN: outages with all clients behind a relay",
@@ -40,22 +45,22 @@ LAN_FAMILIES = {
     LanFamily("edits", (EDITS, EDITS, (*EDITS, *MAINTENANCE), EDITS), relay_share=0.2, loss_share=0.2, is_untidy=True):
         "LAN: ranges, reservations, classes and lease times are edited",
     LanFamily(
-        "readme", (EDITS, (*ANY, Script.unplug), EDITS), cable_share=0.0, never_share=0.0, loss_share=0.3,
+        "readme", (EDITS, (*ANY, Script.unplug), EDITS), cable_share=0.0, timer_share=0.0, loss_share=0.3,
         is_untidy=True, is_readme=True,
     ): "LAN: the README's command line with default timers, edits and outages",
     LanFamily("lossy", (ANY, ANY), relay_share=0.2, loss_share=1.0, is_untidy=True):
         "LAN: outages while every link loses and delays packets",
-    LanFamily("unplugged", ((Script.unplug,), (Script.unplug, *MAINTENANCE)), never_share=0.1, is_untidy=True):
-        "LAN: a running server is cut off for longer than the peer-down timer",
+    LanFamily("unplugged", ((Script.unplug,), (Script.unplug, *MAINTENANCE)), timer_share=0.5, is_untidy=True):
+        "LAN: a running server is cut off for several lease times",
     LanFamily("recovery", (SEQUELS, SEQUELS), death_share=0.1, relay_share=0.2, is_untidy=True):
         "LAN: long maintenance, disks that stay full, and failures that follow failures",
-    LanFamily("stale", ((Script.stale_server_boots_first,),), never_share=0.0, probe_share=1.0):
+    LanFamily("stale", ((Script.stale_server_boots_first,),), probe_share=1.0):
         "LAN: after a blackout, a server that was declared down starts first",
     LanFamily("identity", (IDENTITY, IDENTITY, (*MAINTENANCE, Script.retirement)), death_share=0.0, is_untidy=True):
         "LAN: servers get new MACs, are replaced by clones, or are retired",
     LanFamily(
         "routed", ((Script.server_link_failure,), (*MAINTENANCE, Script.peer_down, Script.new_macs)), cable_share=0.0,
-        never_share=0.0, loss_share=1.0, is_untidy=True, is_routed=True,
+        timer_share=0.0, loss_share=1.0, is_untidy=True, is_routed=True,
     ): "LAN: servers in different locations name each other, and the route fails",
     LanFamily("ipv6", (ANY, ANY), death_share=0.5, relay_share=0.3, segments=3, loss_share=0.2, has_ipv6=True):
         "LAN: outages with IPv6 addresses and delegated prefixes",

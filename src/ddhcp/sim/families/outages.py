@@ -1,7 +1,7 @@
 """Compose sequences of maintenance and failure for servers that share a LAN.
 
-The *peer-down timer* declares a silent server down after about two lease times, so that the others take over its
-addresses. The *server link* is the network between the servers.
+The *peer-down timer*, if the operator has set one, declares a silent server down after about two lease times, so that
+the others take over its addresses. The *server link* is the network between the servers.
 
 A script is written along a time cursor, ``Script.at``. ``_add_fault`` places a fault at any time, and leaves the cursor
 alone. ``_add_outage`` places one at the cursor, and moves the cursor to its end. So a method first adds whatever is to
@@ -18,12 +18,15 @@ from dataclasses import replace
 
 from ..fault import (
     CLONE,
+    CROSS,
     EDIT,
     FREEZE,
+    LEAVE,
     MOVE,
     NEW_MAC,
     PEER_DOWN,
     PERMANENT,
+    PRETEND,
     RELEASE,
     RETIRE,
     ROLLBACK,
@@ -40,7 +43,11 @@ from ..setup import Setup
 from .edits import ADDRESS_EDITS, ALL_EDITS, Edit, edited, roll_out
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
-BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a live server down
+SHORT = (0.2, 0.6, 1.2)  # below any peer-down timer that is drawn
+HOUR_S = 3600
+DAY_S = 86400
+SPLITS_S = (4 * HOUR_S, 39 * HOUR_S, 39 * HOUR_S, 7 * DAY_S)
+WORKING_DAY_S = 9 * HOUR_S
 
 
 class Script:
@@ -110,7 +117,7 @@ class Script:
 
     def blackout(self) -> None:
         """Schedule a power loss of all servers at once."""
-        until = self.at + self._draw_length(BELOW_TIMER)
+        until = self.at + self._draw_length(SHORT)
         boot_spread_s = 20.0
         self._faults.append(Fault("reboot-all", self.at, until, tuple(range(self._setup.nodes)), boot_spread_s))
         self.at = until + boot_spread_s
@@ -137,8 +144,8 @@ class Script:
         """Schedule an outage from which a server returns with an outdated snapshot of its disk."""
         server = self._draw_server()
         self._add_fault(SNAPSHOT, server, self.at)
-        self._advance_with_arrivals(self._draw_length(BELOW_TIMER))
-        self._add_outage(ROLLBACK, server, self._draw_length(BELOW_TIMER))
+        self._advance_with_arrivals(self._draw_length(SHORT))
+        self._add_outage(ROLLBACK, server, self._draw_length(SHORT))
 
     def full_disk(self) -> None:
         """Schedule a period in which a server keeps running, but cannot write to its lease store."""
@@ -156,8 +163,37 @@ class Script:
 
     def split(self) -> None:
         """Schedule a partition of the whole LAN, with servers and clients on both sides."""
-        length_s = self._draw_length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
+        # A timer that fires in a split declares a running server down. The operator who sets one accepts that.
+        length_s = self._draw_length((*LONG, 5.0) if self._lan.peer_down_after_s is None else SHORT)
         self._maybe_restart(self._draw_server(), length_s)
+        self._split(length_s)
+
+    def long_split(self) -> None:
+        """Schedule a split of up to a week, at any hour. A third of the clients come daily, also on the day before."""
+        rng = self._rng
+        began_at = self.at
+        self.at += rng.uniform(WORKING_DAY_S / 2, 1.5 * DAY_S)
+        length_s = rng.choice(SPLITS_S)
+        regulars = self._dynamic[::3]
+        for day in range(math.ceil((self.at + length_s - began_at) / DAY_S)):
+            morning = began_at + day * DAY_S
+            self._faults.append(Fault(MOVE, morning, morning + HOUR_S, clients=regulars))
+            self._faults.append(Fault(LEAVE, morning + WORKING_DAY_S, morning + WORKING_DAY_S, clients=regulars))
+        restarts = rng.randint(0, 4)
+        for turn in range(restarts):
+            at = self.at + length_s * (turn + rng.uniform(0.1, 0.8)) / restarts
+            self._add_fault(rng.choice(("stop", "crash")), self._draw_server(), at, rng.choice((10.0, 700.0)))
+        self._split(length_s)
+
+    def _split(self, length_s: float) -> None:
+        """Schedule a split in which devices change sides, with or without noticing, and claim arbitrary addresses."""
+        rng = self._rng
+        count = math.ceil(len(self._dynamic) / 5)
+        for _ in range(min(40, 2 + round(4 * length_s / self._setup.lease_s))):
+            kind = rng.choice((MOVE, CROSS, CROSS, PRETEND))
+            at = self.at + length_s * rng.random()
+            clients = rng.sample(self._dynamic, 1 if kind == PRETEND else count)
+            self._faults.append(Fault(kind, at, at, clients=tuple(sorted(clients))))
         self._add_outage(SPLIT, self._draw_server(), length_s)
 
     def unplug(self) -> None:
@@ -234,7 +270,7 @@ class Script:
         """Schedule new MACs for one server or all: while they run, or across a restart."""
         servers = self._rng.choice(((self._draw_server(),), tuple(range(self._setup.nodes))))
         kind = self._rng.choice((None, "stop", "crash"))
-        length_s = self._draw_length(BELOW_TIMER)
+        length_s = self._draw_length(SHORT)
         for server in servers:
             if kind is not None:
                 self._add_fault(kind, server, self.at, STOP_S + length_s)
@@ -244,7 +280,7 @@ class Script:
     def replacement_by_clone(self) -> None:
         """Schedule the death of a server, its replacement by a copy of another, and its retirement before or after."""
         server = self._draw_server()
-        length_s = 2 * self._sync_s + self._draw_length(BELOW_TIMER)
+        length_s = 2 * self._sync_s + self._draw_length(SHORT)
         back_at = self.at + length_s
         self._faults.append(
             Fault(CLONE, back_at - 1.0, back_at - 1.0, (server, self._rng.choice(self._others(server))))
@@ -264,7 +300,7 @@ class Script:
         """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""
         rng = self._rng
         nodes = self._setup.nodes
-        pause_s = rng.choice((0.0, 2.0, 2 * self._sync_s, self._sync_s + self._draw_length(BELOW_TIMER)))
+        pause_s = rng.choice((0.0, 2.0, 2 * self._sync_s, self._sync_s + self._draw_length(SHORT)))
         faults = roll_out(
             self._add_edited_version(ALL_EDITS),
             rng.sample(range(nodes), nodes),
@@ -274,17 +310,17 @@ class Script:
         )
         self._faults += faults
         self._reboot_clients(faults[-1].at - 5.0)
-        self._advance_with_arrivals(faults[-1].at + 2.0 - self.at + self._draw_length(BELOW_TIMER))
+        self._advance_with_arrivals(faults[-1].at + 2.0 - self.at + self._draw_length(SHORT))
 
     def missed_edit(self) -> None:
         """Schedule an edit while a server is off. It returns with the old configuration, and gets the new one later."""
         server = self._draw_server()
-        length_s = self._draw_length(BELOW_TIMER)
+        length_s = self._draw_length(SHORT)
         version = self._add_edited_version(ADDRESS_EDITS)
         at = self.at + length_s * self._rng.random()
         self._faults.append(Fault(EDIT, at, at, self._others(server), version))
         self._add_outage("crash", server, length_s)
-        self._advance_with_arrivals(self._draw_length(BELOW_TIMER))
+        self._advance_with_arrivals(self._draw_length(SHORT))
         self._reboot_clients(self.at - 5.0)
         self._faults.append(Fault(EDIT, self.at, self.at, (server,), version))
 

@@ -44,7 +44,7 @@ class LanSimulation(Site):
         client_numbers: Sequence[int] | None = None,
     ) -> None:
         super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
-        self._availability = Availability(self.engine, self.network, self._servers, setup.sync_s)
+        self._availability = Availability(self.engine, self.network, self._servers, setup)
         self._continuity = ContinuityChecker(self.observer, self._availability, self.configurations)
         self._allocation = {
             segment: AllocationChecker(self.observer, self._availability, self.configurations, segment)

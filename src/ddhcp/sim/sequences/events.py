@@ -28,7 +28,7 @@ BLOCKED_S = 40.0  # for which a switch port passes nothing after a start, as wit
 CLOCK_SET_AFTER_S = 20.0
 BOOT_WAIT_S = 115.0  # for which a starting server may wait for its partner, with a margin
 # The three periods of the event "time". Visitors fill the range after each, and so before and after each takeover.
-# Together, the periods outlast the peer-down timer and the waits that follow it.
+# Together, the periods outlast any peer-down timer and the waits that follow it.
 LONG_TIME_S = (LEAD_S + BOOT_WAIT_S, 2.1 * LEASE_S, 2.4 * LEASE_S)
 
 Event = Callable[[], None]
@@ -114,6 +114,7 @@ def _replace_disk(stage: Stage, host: DdhcpHost, disk: Disk) -> None:
     has_evidence = disk.is_damaged or (disk.node is None and bool(host.routed_address))
     stage.judge.disk_lost(host.number, has_evidence=has_evidence)
     stage.with_replaced_disk.add(host.number)
+    stage.have_leased_alone.discard(host.number)
     stage.are_disks_intact = False
 
 
@@ -211,6 +212,9 @@ def _check_waits(stage: Stage, *, is_served: bool, were_all_down: bool) -> None:
         stage.judge.report_wait("a takeover is more than four lease times away")
     if views and were_all_down and not is_served:
         stage.judge.report_wait("a network with short leases serves no new client, four lease times after a verdict")
+    may_reuse = stage.have_leased_alone - stage.judge.misled
+    if not is_served and any(host.number in may_reuse for host in stage.running()):
+        stage.judge.report_wait("a server does not reuse the addresses that it has leased alone")
     # The status explains unserved clients if it shows an unreachable partner, or a state that ends by itself.
     has_reason = any(peer.state == "unreachable" or peer.ends_s for view in views for peer in view.peers)
     if views and not is_served and not has_reason:

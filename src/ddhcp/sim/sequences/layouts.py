@@ -17,6 +17,7 @@ from ..topology import DELEGATED, Lan, Segment, network6_of, usable_addresses6, 
 LEASE_S = 600
 LEAD_S = 60  # the longest lease that no partner has stored yet (MCLT)
 HEARTBEAT_S = 15.0
+TIMER_S = 2 * LEASE_S + 100
 WEEK_S = 7 * 86400
 PREFIX = 0x0A000000
 RANGES = (range(PREFIX + 64, PREFIX + 104), range(PREFIX + 88, PREFIX + 128))  # before and after a move
@@ -38,10 +39,10 @@ ROUTED = "routed"  # the servers are in different networks, and the clients behi
 
 
 class Layout(NamedTuple):
-    """How many ``servers`` are linked in which way, and whether a timer declares a silent one down."""
+    """How many ``servers`` are linked in which way, and whether the operator has set a peer-down timer."""
 
     topology: str
-    has_timer: bool
+    has_timer: bool = False
     servers: int = 2
     is_lived_in: bool = False  # with a key, several networks, and leases that outlast every sequence
     without: tuple[str, ...] = ()  # the beginnings of the names of events that do not happen
@@ -50,9 +51,12 @@ class Layout(NamedTuple):
         """Return the parameters of the simulation."""
         is_routed = self.topology == ROUTED
         first = Segment(PREFIX, RANGES[0], LEASE_S, range(VISITORS.stop), is_relayed=is_routed, is_remote=is_routed)
-        lan = Lan((first,), has_sync_cable=self.topology == CABLE, has_peer_down_timer=self.has_timer)
-        if self.is_lived_in:  # with leases of a week, the default peer-down timer would take two weeks
-            lan = replace(lan, segments=_lived_in(first), has_key=True, peer_down_after_s=2 * LEASE_S)
+        lan = Lan(
+            _lived_in(first) if self.is_lived_in else (first,),
+            has_sync_cable=self.topology == CABLE,
+            has_key=self.is_lived_in,
+            peer_down_after_s=TIMER_S if self.has_timer else None,
+        )
         return Setup(
             nodes=self.servers,
             clients=lan.segments[-1].clients.stop,
@@ -91,10 +95,11 @@ def _lived_in(first: Segment) -> tuple[Segment, ...]:
 
 
 LAYOUTS = {
-    "one-link": Layout(ONE_LINK, has_timer=True),
-    "one-link-never": Layout(ONE_LINK, has_timer=False),
-    "cable": Layout(CABLE, has_timer=True),
-    "cable-never": Layout(CABLE, has_timer=False),
-    "routed": Layout(ROUTED, has_timer=False),  # by default, routed servers have no peer-down timer
-    "lived-in": Layout(ONE_LINK, has_timer=True, is_lived_in=True),
+    "one-link": Layout(ONE_LINK),
+    "one-link-timer": Layout(ONE_LINK, has_timer=True),
+    "cable": Layout(CABLE),
+    "cable-timer": Layout(CABLE, has_timer=True),
+    "routed": Layout(ROUTED),
+    "lived-in": Layout(ONE_LINK, is_lived_in=True),
+    "lived-in-timer": Layout(ONE_LINK, has_timer=True, is_lived_in=True),
 }

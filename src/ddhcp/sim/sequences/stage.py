@@ -27,7 +27,7 @@ from ..topology import Segment, client_chaddr, policy_of
 from ..trace import Sink
 from . import layouts
 from .judge import Judge
-from .layouts import CABLE, LEAD_S, ONE_LINK, ROUTED, WAVE, Layout
+from .layouts import CABLE, LEAD_S, LEASE_S, ONE_LINK, ROUTED, WAVE, Layout
 
 NOTICED_S = 25.0  # within which servers notice a failure: a heartbeat and the retransmissions
 ANSWERED_S = 3.0  # within which a client is answered, even if the server must claim a block and probe the address
@@ -68,6 +68,8 @@ class Stage(Site):
         self._further_visitors = self._numbered(*(number for group in groups for number in group[2:]))
         self.are_disks_intact = True
         self.had_lease: set[int] = set()  # the addresses that were ever leased
+        # The servers that have given a visitor a short lease since they last could synchronise, or got an edit.
+        self.have_leased_alone: set[int] = set()
         self._devices = 0  # counts the visitors, so that each gets a new MAC
         self._rounds = 0  # counts the calls of :meth:`let_clients_act`
         self.network.cuts["links"] = lambda sender, receiver: not self._passes_server_link(sender, receiver)
@@ -143,6 +145,9 @@ class Stage(Site):
         if self.layout.topology == CABLE and len(self.servers) == 2:  # on a direct cable, both ends lose their carrier
             for host in self.servers:
                 host.set_link(SERVER_LINK not in self.cuts)
+        for one, other in itertools.permutations(self.servers, 2):
+            if self._can_synchronise(one, other):
+                self.have_leased_alone.discard(one.number)
         self.engine.after(1.0, self._share_configuration)
 
     def _share_configuration(self) -> None:
@@ -153,6 +158,7 @@ class Stage(Site):
     def configure(self, host: DdhcpHost, version: int) -> None:
         """Give a server a version of the shared configuration."""
         self.version_at[host.number] = version
+        self.have_leased_alone.discard(host.number)
         host.reconfigure(replace(host.config, policy=policy_of(self._segments_at(host))))
 
     def _segments_at(self, host: DdhcpHost) -> tuple[Segment, ...]:
@@ -200,7 +206,7 @@ class Stage(Site):
         unheard = [
             other for other in self.servers if other is not server and not self._gets_sign_of_life(server, other)
         ]
-        if unheard and (granter in self.judge.misled or self._has_crossed_partition(client, server, unheard)):
+        if unheard and granter in self.judge.misled:
             self.judge.answered_while_misled(granter)
         # A DHCPv4 client broadcasts the REQUEST that selects a server, so the other servers see that a partner serves.
         if client_state == "requesting" and not isinstance(client, Client6):
@@ -211,20 +217,9 @@ class Stage(Site):
         could_know = {other.number for other in self.servers if is_short or other not in unheard}
         self.judge.acknowledged(client.address, client.chaddr, client.lease_ends_at, granter, could_know)
         self.had_lease.add(client.address)
-
-    def _has_crossed_partition(self, client: Client, server: DdhcpHost, unheard: list[DdhcpHost]) -> bool:
-        """Return whether the roamer is served by a server that cannot tell a partition from its partner's death.
-
-        With the peer-down timer, each side then assumes that the other is dead. The server on the side that the roamer
-        has left cannot know that the lease is renewed here. A known clean stop does not give that excuse.
-        """
-        if not self.layout.has_timer or client is not self._roamer:
-            return False
-        is_partitioned = any(other.is_up and not self._gets_sign_of_life(other, server) for other in unheard)
-        return is_partitioned and not self._is_stop_known()
-
-    def _is_stop_known(self) -> bool:
-        return any(peer.phase == "stopped" for host in self.running() for peer in self.status(host).peers)
+        is_alone = not any(self._can_synchronise(server, other) for other in self.servers if other is not server)
+        if is_alone and client in self._visitors and self._segments[client.number].lease_s == LEASE_S:
+            self.have_leased_alone.add(granter)
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         if is_valid:
@@ -248,7 +243,10 @@ class Stage(Site):
     # --- clients ----------------------------------------------------------------------------------
 
     def let_clients_act(self) -> None:
-        """Let the roamer change sides, the residents ask for their leases, and a few visitors come."""
+        """Let the roamer change sides, the residents ask for their leases, and two visitors come.
+
+        One of them takes its new lease to the other side.
+        """
         self._rounds += 1
         self.report_status_to_judge()
         self._roamer.host = self._sides[self._rounds % 2]
@@ -256,6 +254,11 @@ class Stage(Site):
         self.renew([*self._awake, *self._sleepers] if do_sleepers_wake else self._awake)
         two_visitors = self._visitors[::WAVE]
         self.visit(two_visitors + self._further_visitors)
+        crossing = two_visitors[self._rounds % 2]
+        if crossing.holds_address:  # it stays until the next visitors come
+            crossing.host = self._sides[1 - self._rounds % 2]
+            crossing.begin(ClientState.REBINDING, self.now)
+            self.run_for(ANSWERED_S / 2)
 
     def renew(self, clients: list[Client]) -> None:
         """Let clients ask all servers for their leases, and those that get no answer ask their own server."""
