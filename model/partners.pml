@@ -3,13 +3,11 @@
  *
  * Property: the address is never leased to two clients at once, unless a run is excused (see below).
  *
- * Servers stop cleanly, crash, start and are declared down any number of times. They synchronise only when the server
- * link happens to work. Apart from that they may hear each other's beacons. Clients reach every running server.
+ * Servers stop cleanly, crash, start and are declared down any number of times, by the operator or a timer. They
+ * synchronise only when the server link happens to work. Apart from that they may hear each other's beacons. Clients
+ * reach every running server.
  */
 
-#ifndef TIMER
-#define TIMER 1 /* failover.peer-down-after: 1 "auto", 0 "never" */
-#endif
 #ifndef RESERVES
 #define RESERVES 0 /* the operator's edit: 1 reserves the address, 0 raises the lease time */
 #endif
@@ -20,11 +18,11 @@
 
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define OLD_LEASES_WAIT 1       /* beside a stopped partner, a lease from before the stop ends only by agreement */
-#define STOP_ENDS_BELIEF 2      /* a server that has handed over believes no client, nor does its partner */
-#define HEARING_ENDS_BELIEF 3   /* nor does a server that hears its partner */
-#define HEARING_ENDS_PRIVACY 4  /* the first beacon after a silence shows that the partner may have believed a client */
-#define START_ENDS_PRIVACY 5    /* so may a partner while this server was off */
-#define REUSE_NEEDS_TIMER 6     /* with "never", a server ends its own leases alone only beside a stopped partner */
+#define BELIEF_NEEDS_DOWN 2     /* a server believes a client only once the partner is declared down */
+#define HEARING_ENDS_BELIEF 3   /* and not while it hears that partner */
+#define VERDICT_ENDS_PRIVACY 4  /* a partner whose beacons show such a declaration may have believed any client */
+#define SENDING_ENDS_PRIVACY 5  /* a server ends a binding alone only if its record has never left */
+#define RESUMED_IS_NEW 6        /* a binding that has expired at both servers is resumed for the lead time */
 #define ABSENT_WAITS_LEASE 7    /* a server that was off waits a lease time for a takeover */
 #define FULL_AFTER_LEAD 8       /* unreplicated leases are short for a lead time after a declaration */
 #define BEACON_DEMOTES 9        /* a server allocates nothing while it hears that its partner serves without it */
@@ -33,10 +31,9 @@
 #define KNOWN_LEASE_TIME 12     /* no lease is longer than the lease time at the last synchronisation */
 #define RESERVED_NEEDS_PARTNER 13 /* any server binds a reserved address, once its partner knows that or has stopped */
 #define UNHEARD_YIELDS 14       /* a server prolongs nothing while a partner that does not hear it has declared it down */
-#define UNHEARD_HAS_NO_PRIVACY 15 /* such a partner may believe any client */
-#define BEACON_ENDS_HANDOVER 16 /* a disk is lost without harm only if its server was not heard since its handover */
-#define FORGETFUL_YIELDS 17     /* a server that has lost its disk allocates nothing while it sees its partner serve */
-#define UNHEARD_REMEMBERS 18    /* an unheard server that was replaced waits a lease time after its partner's silence */
+#define BEACON_ENDS_HANDOVER 15 /* a disk is lost without harm only if its server was not heard since its handover */
+#define FORGETFUL_YIELDS 16     /* a server that has lost its disk allocates nothing while it sees its partner serve */
+#define UNHEARD_REMEMBERS 17    /* an unheard server that was replaced waits a lease time after its partner's silence */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule
 #endif
@@ -62,7 +59,8 @@ typedef Server {
     byte client; /* 0 while the address is free */
     byte remaining;
     bit is_pending; /* the partner has not stored the binding */
-    bit is_private; /* the partner cannot have the binding */
+    bit is_private; /* the partner cannot have the binding; stored */
+    bit has_expired; /* the binding was over at the last synchronisation, and is kept for its client */
     bit is_late; /* the binding began after the partner was declared down */
     bit has_bound; /* any address, since the last synchronisation */
     bit is_unconfirmed;
@@ -82,14 +80,13 @@ bit is_reservation_known; /* at the last synchronisation */
 bit is_linked = 1; /* the client link carries beacons */
 bit is_one_way; /* but none to server 0 */
 
-/* The ground truth, since the last synchronisation. A run is excused once a server has been down for longer than
- * its partner's wait, and has run unheard. So is a run in which a client changed sides in a partition, if a server
- * is declared down. With the timer it suffices that no clean stop preceded the partition, and that it still lasts.
+/* The ground truth, since the last synchronisation. A run is excused once a server that is declared down has run
+ * unheard, and a server has outwaited its partner or has believed a client. A partition alone excuses nothing.
  * The last excuse: a free address that a stopped server has kept is leased under a reservation which it has missed. */
 byte holder, holder_remaining;
 bit was_told, has_survived; /* server 1 has heard all that server 0 did alone; it has then run while server 0 was off */
 bit is_revived; /* a start has prolonged server 1's lease, which only a probe can then show to be stale */
-bit granter, was_wrong[2], is_overdue[2], changed_sides, ran_unheard[2], is_excused;
+bit granter, was_wrong[2], is_overdue[2], ran_unheard[2], is_excused;
 
 byte k, top;
 #define STEP d_step { !is_excused &&
@@ -112,10 +109,9 @@ byte k, top;
 #define is_demoted (RULE(BEACON_DEMOTES) && hears && is_outranked(i))
 #define is_unlimited (own.partner_stopped || own.partner_down && NEEDS(FULL_AFTER_LEAD, !own.takeover_in))
 #define is_own_grant (holder == own.client && granter == i)
-#define believes (NEEDS(HEARING_ENDS_BELIEF, !hears) \
-    && (own.partner_down || NEEDS(STOP_ENDS_BELIEF, !own.has_handed_over && !own.partner_stopped)))
-#define ends_alone (own.partner_down && (own.is_late || !own.ending_in) \
-    || own.is_private && own.allocator == i && (own.partner_stopped || NEEDS(REUSE_NEEDS_TIMER, TIMER)) \
+#define believes (NEEDS(BELIEF_NEEDS_DOWN, own.partner_down) && NEEDS(HEARING_ENDS_BELIEF, !hears))
+#define ends_alone (own.partner_down && (own.is_late || !own.ending_in || own.has_expired && !own.takeover_in) \
+    || own.is_private && own.allocator == i \
     || own.partner_stopped && !RULE(OLD_LEASES_WAIT))
 
 inline exchange_beacons() {
@@ -134,12 +130,14 @@ inline exchange_beacons() {
             FAULT == 2 && server[k].partner_stopped && server[1 - k].runs && (!server[k].runs || is_linked);
         ran_unheard[k] = ran_unheard[k] || FAULT == 2 && server[k].has_handed_over && both_run && !is_linked;
         if
-        :: can_hear(k) && is_one_way && RULE(UNHEARD_HAS_NO_PRIVACY) -> server[k].is_private = 0; server[k].is_late = 0
+        :: can_hear(k) && server[1 - k].partner_down && RULE(VERDICT_ENDS_PRIVACY) ->
+            server[k].is_private = 0;
+            server[k].is_late = 0
         :: else
         fi;
         is_overdue[k] = is_overdue[k] ||
             server[k].runs && server[k].partner_down && (!server[k].takeover_in || both_allocate);
-        is_excused = is_excused || was_wrong[k] && is_overdue[k];
+        is_excused = is_excused || was_wrong[k] && (is_overdue[0] || is_overdue[1]);
         if
         :: can_hear(k) && server[k].partner_down && RULE(BEACON_PROTECTS) ->
             server[k].takeover_in = known_lease_time;
@@ -149,18 +147,13 @@ inline exchange_beacons() {
     }
 }
 
-inline first_beacons() {
-    for (k : 0 .. 1) {
-        server[k].is_private = server[k].is_private && NEEDS(HEARING_ENDS_PRIVACY, !can_hear(k))
-    }
-}
-
 inline grant() {
     assert(holder_remaining == 0 || holder == own.client);
     top = (RULE(KNOWN_LEASE_TIME) -> known_lease_time : own.lease_time);
     top = (own.is_pending && !is_unlimited -> LEAD : top);
     printf("%d grants %d ticks to client %d\n", i, top, own.client);
     holder = own.client;
+    own.has_expired = 0;
     granter = i;
     holder_remaining = larger(top, holder_remaining);
     own.remaining = larger(top, own.remaining)
@@ -170,6 +163,7 @@ inline set_record(new_client) {
     own.generation = larger(own.generation, (own.generation < 3 -> own.generation + 1 : 3));
     own.client = new_client;
     own.remaining = 0;
+    own.has_expired = 0;
     own.is_pending = new_client > 0;
     own.is_private = new_client > 0;
     own.is_late = new_client > 0 && own.partner_down;
@@ -190,14 +184,17 @@ inline synchronise() {
         server[k].client = server[top].client;
         server[k].remaining = server[top].remaining;
         server[k].generation = 0;
-        server[k].is_pending = 0; server[k].is_private = 0; server[k].is_late = 0; server[k].has_bound = 0;
+        server[k].has_expired = server[top].client && !server[top].remaining;
+        server[k].is_pending = server[k].has_expired && RULE(RESUMED_IS_NEW);
+        server[k].is_private = server[k].is_private && !RULE(SENDING_ENDS_PRIVACY);
+        server[k].is_late = 0; server[k].has_bound = 0;
         server[k].is_unconfirmed = 0; server[k].has_handed_over = 0;
         server[k].partner_stopped = 0; server[k].partner_down = 0;
         server[k].takeover_in = 0; server[k].ending_in = 0;
         server[k].missed_partner = 0; server[k].missed_in = 0; ran_unheard[k] = 0;
         was_wrong[k] = 0; is_overdue[k] = 0
     }
-    changed_sides = 0; was_told = 0; has_survived = 0; is_revived = 0
+    was_told = 0; has_survived = 0; is_revived = 0
 }
 
 proctype steps(bit i) {
@@ -216,12 +213,10 @@ end:
         grant() END
     :: STEP own.runs && !own.client && own.allocator != i && !own.is_reserved && holder && believes ->
         printf("%d believes a rebinding client\n", i);
-        changed_sides = changed_sides || both_run && !is_linked;
+        is_overdue[i] = is_overdue[i] || own.partner_down;
         set_record(holder); grant() END
     :: STEP own.runs && own.client && !own.remaining && ends_alone ->
         printf("%d ends the binding alone\n", i);
-        is_excused = changed_sides && (own.partner_down || other.partner_down ||
-            TIMER && !hears && !own.has_handed_over && !other.has_handed_over);
         set_record(0) END
     :: STEP own.runs && !own.client && own.allocator != i && own.partner_down && !own.takeover_in ->
         printf("%d takes over\n", i);
@@ -265,12 +260,12 @@ end:
     :: STEP !own.runs ->
         printf("%d starts\n", i);
         own.runs = 1;
-        own.is_private = own.is_private && !RULE(START_ENDS_PRIVACY);
+        own.has_expired = 0;
         own.is_late = 0;
         own.has_bound = 1;
         is_revived = is_revived || FAULT == 3 && i == 1 && own.client;
-        own.remaining = (own.client -> own.lease_time : 0); /* the worst that renewal slack or a clock that is behind can do */
-        first_beacons() END
+        own.remaining = (own.client -> own.lease_time : 0) /* the worst that slack or a clock that is behind can do */
+        END
     od
 }
 
@@ -284,17 +279,18 @@ init {
 end:
     do
     :: STEP can_synchronise ->
+        printf("both synchronise, and keep a binding that is over\n");
+        synchronise() END
+    :: STEP can_synchronise && !server[0].remaining && !server[1].remaining ->
         printf("both synchronise, and end a binding that is over\n");
         synchronise();
-        if :: !server[0].remaining -> server[0].client = 0; server[1].client = 0 :: else fi END
+        for (k : 0 .. 1) { server[k].client = 0; server[k].is_pending = 0; server[k].has_expired = 0 } END
     :: STEP FAULT != 3 ->
         printf("the client link fails or returns\n");
-        is_linked = !is_linked;
-        first_beacons() END
+        is_linked = !is_linked END
     :: STEP (FAULT == 1 || FAULT == 3 && !is_one_way && !is_revived && both_run && !rank(0) && !rank(1)) ->
         printf("the loss of frames to server 0 begins or ends\n");
-        is_one_way = !is_one_way;
-        if :: !is_one_way -> first_beacons() :: else fi END
+        is_one_way = !is_one_way END
     :: STEP true ->
         printf("tick\n");
         for (k : 0 .. 1) {

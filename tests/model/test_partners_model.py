@@ -1,4 +1,4 @@
-"""Verify the rules for clean stops, returns and beacons with SPIN in both modes, and show that each is necessary."""
+"""Verify the rules for clean stops, returns and beacons with SPIN, and show that each is necessary."""
 
 from __future__ import annotations
 
@@ -12,16 +12,14 @@ RULES = rules_of("partners")
 FAULTS = {
     "UNHEARD_YIELDS": 1,
     "UNHEARD_REMEMBERS": 3,
-    "UNHEARD_HAS_NO_PRIVACY": 1,
     "BEACON_ENDS_HANDOVER": 2,
     "FORGETFUL_YIELDS": 2,
 }
 
 
 @pytest.mark.parametrize("reserves", [0, 1], ids=["lease time", "reservation"])
-@pytest.mark.parametrize("timer", [0, 1], ids=["never", "auto"])
-def test_partners_keep_their_promise_about_duplicates(timer: int, reserves: int) -> None:
-    result = check(f"partners TIMER={timer} RESERVES={reserves}", "-O1")
+def test_partners_keep_their_promise_about_duplicates(reserves: int) -> None:
+    result = check(f"partners RESERVES={reserves}", "-O1")
     assert result.returncode == 0, result.stdout + result.stderr
 
 
@@ -33,8 +31,15 @@ def test_partners_keep_their_promise_after_a_further_fault(fault: int) -> None:
 
 @pytest.mark.parametrize("rule", RULES)
 def test_omitting_a_rule_for_partners_gives_a_duplicate(rule: str) -> None:
-    timer, reserves = int(rule != "REUSE_NEEDS_TIMER"), int(rule == "RESERVED_NEEDS_PARTNER")
-    result = check(f"partners TIMER={timer} RESERVES={reserves} FAULT={FAULTS.get(rule, 0)} WITHOUT={rule}", "-O0")
+    reserves = int(rule == "RESERVED_NEEDS_PARTNER")
+    result = check(f"partners RESERVES={reserves} FAULT={FAULTS.get(rule, 0)} WITHOUT={rule}", "-O0")
     assert result.returncode == 1, result.stdout + result.stderr
     assert "to client 1" in result.stdout
     assert "to client 2" in result.stdout
+
+
+def test_belief_before_a_declaration_gives_a_duplicate_in_a_mere_partition() -> None:
+    steps = check("partners WITHOUT=BELIEF_NEEDS_DOWN", "-O0").stdout
+    assert "believes a rebinding client" in steps
+    assert "ends the binding alone" in steps
+    assert "declares" not in steps
