@@ -96,7 +96,8 @@ def store(tmp_path, clock):
 
 
 def entry(at, until, mac=PHONE, began_at=None, address=1):
-    return SavePast(StoredPast(address, mac, at, until, began_at=began_at, is_since_boot=True), 0.0)
+    kind = {at: "exact-end", -math.inf: "latest-end"}.get(until, "ack")
+    return SavePast(StoredPast(address, mac, at, until, began_at=began_at, is_since_boot=True, kind=kind), 0.0)
 
 
 def copy(began_at, heard_at, ended_at, mac=PHONE):

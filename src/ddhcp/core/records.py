@@ -7,6 +7,7 @@ first address (16 bytes) that it had on the server link. A block's *replica set*
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Literal
 
 from ..primitives.identifiers import NO_ADDRESS, NO_PEER, Address, BlockIndex, NodeIdentity
 from .ipv6.binding import Binding6, read_binding, read_relay_field
@@ -228,12 +229,15 @@ class StoredLease:
         self.is_unsent = is_unsent
 
 
+# The lease was acknowledged at the entry's time, has ended then, or has ended by then.
+PastKind = Literal["ack", "exact-end", "latest-end"]
+
+
 @dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
 class StoredPast:
-    """A lease history entry: ``address`` was acknowledged to ``mac`` at wall-clock time ``at``.
+    """A lease history entry: what has happened to the lease of ``address`` by ``mac`` at wall-clock time ``at``.
 
-    ``until``: when the lease ends at the latest, unless a later entry renews it; None if that is unknown. The entry is
-    an end instead if ``until == at``. If ``until`` is less, the lease has ended at some time up to ``at``.
+    ``until``: for an ACK, when the lease ends at the latest, unless a later entry renews it.
     ``circuit_id``, ``remote_id``: the relay's port. ``node``: the name of the serving node, b"" for this one.
     ``began_at`` is set in the copy of a row from a peer. ``is_since_boot``: the times are on the core's clock instead.
     """
@@ -248,11 +252,12 @@ class StoredPast:
     node: bytes = b""
     began_at: float | None = None
     is_since_boot: bool = False
+    kind: PastKind = "ack"
 
     def __init__(
         self, address: Address, mac: bytes, at: float, until: float | None, hostname: bytes = b"",
         circuit_id: bytes = b"", remote_id: bytes = b"", node: bytes = b"", began_at: float | None = None,
-        is_since_boot: bool = False,
+        is_since_boot: bool = False, kind: PastKind = "ack",
     ) -> None:  # fmt: skip
         self.address = address
         self.mac = mac
@@ -264,3 +269,4 @@ class StoredPast:
         self.node = node
         self.began_at = began_at
         self.is_since_boot = is_since_boot
+        self.kind = kind

@@ -102,7 +102,7 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         past = effect.past  # an entry of the lease history; None only prunes the history
         entry = past and (
             past.address, past.mac, past.at, past.until, past.hostname, past.circuit_id, past.remote_id, past.node,
-            past.began_at, past.is_since_boot,
+            past.began_at, past.is_since_boot, past.kind,
         )  # fmt: skip
         return "past", entry, effect.kept_since
     table, key = key_of(effect)

@@ -27,9 +27,10 @@ from ..system.durable_files import make_directory
 from . import disk_space, free_pages, stored_files
 from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
-from .history_writer import END_OPEN_PERIODS, HistoryWriter
+from .history_writer import HistoryWriter
 from .lease_rows import insert_leases
 from .migrations.formats import upgrade
+from .migrations.open_periods import end_open_periods
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
 from .rescue import rescue
 from .schema import APPLICATION_ID, MIGRATIONS
@@ -307,6 +308,7 @@ class SqliteStore:
             else:
                 migrate_to_pool(db, pool)
             self._contents = read_contents(db, BlockKeys(self._pool), -self._wall_minus_boot)
+            end_open_periods(db)
             self._read_history(db)
         node = self._contents.node
         if node is not None and not self._is_clock_saved:
@@ -314,13 +316,11 @@ class SqliteStore:
             self._contents.node = replace(node, alive_at=None)
 
     def _read_history(self, db: sqlite3.Connection) -> None:
-        """Note how far the lease history reaches, and give the open periods of older versions their lease's end."""
+        """Note how far the lease history reaches."""
         self._contents.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
         now = boot_time() + self._wall_minus_boot
         (last,) = db.execute("select max(heard_at) from past where heard_at < ?", (now,)).fetchone()
         self._contents.history_until = last or 0.0
-        with contextlib.suppress(sqlite3.OperationalError):  # on a full disk, they stay open
-            db.execute(END_OPEN_PERIODS)
 
     def _written_at(self) -> float | None:
         """Return the latest modification time of the database and its log, or None if neither exists."""

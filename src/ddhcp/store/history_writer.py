@@ -69,7 +69,7 @@ select 1 from past as same where address = ?1 and +rowid < 0 and +mac = ?2
 """
 _SHIFT: Final = "update past set began_at = began_at + ?1, heard_at = heard_at + ?1, ended_at = ended_at + ?1"
 # A row's lease: for DHCPv6, the slot alone has to do.
-_ITS_LEASE: Final = f"""
+ITS_LEASE: Final = f"""
 from lease where lease.address = past.address and state in ('leased', 'kept')
     and (substr(chaddr, 1, 6) = past.mac or past.address >= {FIRST_SLOT})
 """
@@ -78,13 +78,8 @@ from lease where lease.address = past.address and state in ('leased', 'kept')
 _PRUNE: Final = f"""
 delete from past where heard_at < ?1 and (
     ended_at < ?1 or ?1 > {LATEST}
-    or (ended_at is null or ended_at > heard_at + {_YEAR_S}) and not exists (select 1 {_ITS_LEASE})
+    or (ended_at is null or ended_at > heard_at + {_YEAR_S}) and not exists (select 1 {ITS_LEASE})
 )
-"""
-# An address that a host has registered has no row of a lease, so its period stays open.
-END_OPEN_PERIODS: Final = f"""
-update past set ended_at = max(heard_at, coalesce((select max(expires_at, held_until) {_ITS_LEASE}), 0))
-where ended_at is null and (address < {FIRST_SLOT} or address in (select address from lease))
 """
 
 
@@ -141,8 +136,8 @@ class HistoryWriter:
 
 def _row_of(past: StoredPast, to_wall: float) -> HistoryRow:
     at = past.at + to_wall
-    if past.began_at is None and past.until is not None and past.until <= past.at:
-        return end_mark(past.address, past.mac, at, is_exact=past.until == past.at)
+    if past.kind != "ack":
+        return end_mark(past.address, past.mac, at, is_exact=past.kind == "exact-end")
     began_at = at if past.began_at is None else past.began_at + to_wall
     details = past.hostname, past.circuit_id, past.remote_id, past.node
     return HistoryRow(past.address, past.mac, began_at, at, shifted(past.until, to_wall), *details)

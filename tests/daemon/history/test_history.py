@@ -49,7 +49,7 @@ DAY_S = 86400
 def seen(
     at: float, mac: bytes = PHONE, *, until: float | None = None, is_end: bool = False, port: bytes = b""
 ) -> SavePast:
-    return SavePast(StoredPast(ADDRESS, mac, at, at if is_end else until, circuit_id=port), 0.0)
+    return SavePast(StoredPast(ADDRESS, mac, at, until, circuit_id=port, kind="exact-end" if is_end else "ack"), 0.0)
 
 
 def read(path: Path, subject: int | bytes, at: int | None = None) -> list[HistoryRow]:
@@ -103,6 +103,12 @@ def test_an_open_period_of_an_earlier_version_gets_the_end_that_its_stored_lease
     assert ends == [pytest.approx(time.time() + 4200, abs=60), 100, 100, 100, None]
 
 
+def test_a_start_does_not_search_the_whole_history_for_open_periods(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("ddhcp.store.migrations.open_periods._END", "delete from past")
+    committed(tmp_path / "store", seen(100, until=200))
+    assert load_store(tmp_path / "store").has_history
+
+
 def test_a_period_that_would_never_end_is_pruned_unless_its_lease_runs(tmp_path: Path) -> None:
     periods = (SavePast(StoredPast(address, PHONE, 100, 2.0**32), 0) for address in (1, 2))
     running = f.SaveLease(StoredLease(1, b"a", PHONE + bytes(10), "leased", 2.0**32))
@@ -113,7 +119,8 @@ def test_a_period_that_would_never_end_is_pruned_unless_its_lease_runs(tmp_path:
 def test_a_peer_of_an_earlier_version_copies_unix_times_and_no_end_marks(tmp_path: Path) -> None:
     now = boot_time()
     entries = (
-        StoredPast(ADDRESS, PHONE, at, until, is_since_boot=True) for at, until in ((now - 9, now + 9), (now, now))
+        StoredPast(ADDRESS, PHONE, now - 9, now + 9, is_since_boot=True),
+        StoredPast(ADDRESS, PHONE, now, None, is_since_boot=True, kind="exact-end"),
     )
     committed(tmp_path / "store", *(SavePast(entry, 0) for entry in entries))
     (row,) = read_periods(tmp_path / "store", HistoryQuery(None))
@@ -122,7 +129,8 @@ def test_a_peer_of_an_earlier_version_copies_unix_times_and_no_end_marks(tmp_pat
 
 def test_history_changes_round_trip_to_the_writer() -> None:
     effects: list[StoreEffect] = [
-        SavePast(StoredPast(ADDRESS, PHONE, 1, 2, b"a", b"b", b"c", b"d", 0.5, True), 0), SavePast(None, math.inf),
+        SavePast(StoredPast(ADDRESS, PHONE, 1, 2, b"a", b"b", b"c", b"d", 0.5, True, "exact-end"), 0),
+        SavePast(None, math.inf),
     ]  # fmt: skip
     assert unpack(pack(effects)) == effects
 
@@ -355,7 +363,9 @@ def test_only_a_batchs_last_row_of_an_address_counts_and_an_undated_release_is_n
     states = ("leased", "expired", "released")
     rows: list[StoreEffect] = [f.SaveLease(StoredLease(ADDRESS, b"a", PHONE, state, 0.0)) for state in states]
     cluster.recorders[0].on_rows(rows)
-    assert rows[3:] == [SavePast(StoredPast(ADDRESS, PHONE, cluster.time(), -math.inf, is_since_boot=True), 0)]
+    assert rows[3:] == [
+        SavePast(StoredPast(ADDRESS, PHONE, cluster.time(), None, is_since_boot=True, kind="latest-end"), 0)
+    ]
 
 
 def test_an_unreachable_node_is_named(cluster: Recording) -> None:

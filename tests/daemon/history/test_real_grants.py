@@ -593,7 +593,7 @@ def test_the_entries_of_an_address_keep_the_order_in_which_the_server_learns_the
     granted_s = 99 if state == "leased" else 0
     daemon.recorder.record(StoredLease(POOL.prefix, b"", mac(device), state, now - age_s + granted_s, b"", granted_s))
     assert entries[-1].at == pytest.approx(now + dated_s, abs=1e-6)
-    assert (entries[-1].until == entries[-1].at) == (state == "released")
+    assert (entries[-1].kind == "exact-end") == (state == "released")
 
 
 def test_a_release_is_recorded_once_however_often_its_row_is_stored(site):

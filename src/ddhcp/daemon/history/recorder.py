@@ -27,7 +27,7 @@ from ...core.ipv6.holder import holder_key
 from ...core.ipv6.prefix import BITS
 from ...core.ipv6.slots import slot_of
 from ...core.pool import FIRST_SLOT
-from ...core.records import StoredLease, StoredPast
+from ...core.records import PastKind, StoredLease, StoredPast
 from ...core.state.blocks import TRANSIT_S
 from ...core.state.lease import ROUNDING_S
 from ...core.state.limits import remember, sweep
@@ -257,7 +257,7 @@ class HistoryRecorder:
         if lease.released_at is not None and lease.released_at > self._started_at:
             # Its first row dates a release. For safety, ``released_at`` is earlier if the message was delayed.
             last = self._written.get(lease.address)
-            is_recorded = (last and last.until == last.at) or lease.released_at < now - _BACKDATED_S
+            is_recorded = (last and last.kind == "exact-end") or lease.released_at < now - _BACKDATED_S
             return [] if is_recorded else [ending(min(ends_at, now), is_exact=True)]
         if ends_at <= now:
             # If the address was held for longer, a partner may have renewed the lease just before a crash.
@@ -273,19 +273,19 @@ class HistoryRecorder:
         """Return the entry of an ACK, after a break if it is the first since the start. A full cache cannot tell."""
         if past.address in self._written or len(self._written) >= MAX_CACHED_WRITES:
             return [self._next_entry(past)]
-        before = StoredPast(past.address, past.mac, past.at - BREAK_S, -math.inf, is_since_boot=True)
+        before = StoredPast(past.address, past.mac, past.at - BREAK_S, None, is_since_boot=True, kind="latest-end")
         return [SavePast(before, kept_since=0.0), self._next_entry(past)]
 
     def _ending(self, address: Address, holder: bytes, at: float, *, is_exact: bool) -> SavePast:
-        return self._next_entry(StoredPast(address, holder, at, at if is_exact else -math.inf, is_since_boot=True))
+        kind: PastKind = "exact-end" if is_exact else "latest-end"
+        return self._next_entry(StoredPast(address, holder, at, None, is_since_boot=True, kind=kind))
 
     def _next_entry(self, past: StoredPast) -> SavePast:
         """Date an entry after the last one of its address, if only the delays of messages have put it before."""
         last = self._written.get(past.address)
         if last and past.at <= last.at < past.at + SAME_EVENT_S:
-            is_same = last.mac == past.mac and _is_ack(last) == _is_ack(past)
-            at = last.at if is_same else last.at + _STEP_S
-            past.at, past.until = at, at if past.until == past.at else past.until
+            is_same = last.mac == past.mac and (last.kind == "ack") == (past.kind == "ack")
+            past.at = last.at if is_same else last.at + _STEP_S
         now = self._clock()
         # After an end, a break must not take its place, and a release must not be recorded again.
         sweep(self._written, lambda _, entry: max(entry.until or 0.0, entry.at + _BACKDATED_S) < now)
@@ -302,10 +302,6 @@ class HistoryRecorder:
             return lease.chaddr[:ETHERNET_SIZE]
         held = self._node.inspect.slots.binding(lease)
         return holder_key(held.mac, held.address, held.length, held.duid)
-
-
-def _is_ack(past: StoredPast) -> bool:
-    return past.until is None or past.until > past.at
 
 
 def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[Address, bytes]:
