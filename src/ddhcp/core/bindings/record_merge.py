@@ -39,13 +39,30 @@ _BOUND: Final = b"\xff\0"
 _DECLINED: Final = b"\xff\1"
 
 
-def _copy_ack(lease: Lease, record: AddressRecord, now: float) -> None:
-    """Note the ACK that a record tells of: one by any member, or else the sender's latest to this client."""
+def _ack_of(record: AddressRecord, now: float) -> tuple[float, int] | None:
+    """Return the time and length of the ACK that a record tells of: one by any member, or else the sender's latest."""
     if record.shortened_s:
-        lease.note_ack(now - record.shortened_ago_ms / 1000, record.shortened_s)
-    elif record.flags & wire.HAS_GRANTED and record.flags & wire.IS_CONFIRMED:
+        return now - record.shortened_ago_ms / 1000, record.shortened_s
+    if record.flags & wire.HAS_GRANTED and record.flags & wire.IS_CONFIRMED:
         age_s = record.granted_ago_ms / 1000
-        lease.note_ack(now - age_s, int(age_s) + record.remaining_s)
+        return now - age_s, int(age_s) + record.remaining_s
+    return None
+
+
+def _copy_ack(lease: Lease, record: AddressRecord, now: float) -> None:
+    """Note the ACK that a record tells of, unless it went to another MAC address of the client."""
+    ack = _ack_of(record, now)
+    if ack is not None and record.chaddr == lease.chaddr:
+        lease.note_ack(ack[0], ack[1])
+
+
+def _has_former_chaddr(record: AddressRecord, ours: Lease, now: float) -> bool:
+    """Return whether a host has got its lease here under another MAC address, after the record's last ACK.
+
+    The generations do not tell, since both sides of a split may have raised them.
+    """
+    ack = _ack_of(record, now)
+    return record.chaddr != ours.chaddr and ack is not None and ack[0] + ROUNDING_S < ours.renewed_at
 
 
 class RecordMerger(Component):
@@ -153,8 +170,8 @@ class RecordMerger(Component):
         if record.state == wire.RECORD_FREE:
             has_client_released = is_same_client and bool(record.flags & wire.IS_RELEASED)
             return is_dated_here or not has_client_released
-        if is_same_client:
-            return False  # the client keeps its address under the sender's record too
+        if is_same_client:  # it keeps its address under the sender's record too
+            return is_dated_here and _has_former_chaddr(record, ours, now)
         if record.state == wire.RECORD_ENDED:
             return True
         # Two clients have running leases. This node's wins only if the sender cannot date its own, and this node can.
