@@ -129,6 +129,11 @@ def test_a_device_that_gets_its_address_back_within_seconds_is_copied_twice(stor
     assert periods(store, PHONE) == [(10, 11), (12, 102)]
 
 
+def test_a_device_is_copied_again_after_another_of_the_same_instant(store):
+    store.commit([entry(at, at + 90, mac, began_at=at) for at, mac in ((10, PHONE), (10, LAPTOP), (11, PHONE))])
+    assert periods(store, LAPTOP) == [(10, 11)]
+
+
 @pytest.mark.parametrize(("until", "ended_at"), [(-math.inf, 990), (50, 50)], ids=["guessed", "released"])
 def test_a_lease_that_turns_out_to_run_undoes_a_guessed_end(store, until, ended_at):
     store.commit([entry(10, 900), entry(50, until), entry(40, 990)])

@@ -1,6 +1,7 @@
 """Judges the answers of a lease history by the promises in docs/explanation/how-it-works.md.
 
-The judge knows what the devices were told, by whom, and when each server ran. It never looks into a server.
+The judge knows what the devices were told, by whom, and when each server ran or was cut off. It never looks into
+a server.
 """
 
 from __future__ import annotations
@@ -19,6 +20,15 @@ ROUNDING_S = 3  # the answers have whole seconds, and so have the messages betwe
 @dataclass
 class Run:
     """A time in which the daemon of ``server`` ran. A replacement is another server."""
+
+    server: object
+    began_at: float
+    ended_at: float = math.inf
+
+
+@dataclass
+class Cut:
+    """A time in which ``server`` could reach no other."""
 
     server: object
     began_at: float
@@ -50,6 +60,7 @@ class Judge:
     def __init__(self, skew_s):
         self._blur_s = ROUNDING_S + skew_s
         self.runs = []
+        self.cuts = []  # in the order of time, and one at a time
         self.messages = defaultdict(list)  # by address, in the order of time
 
     def check(self, server, now, periods, *, address=None, mac=None, at=None):
@@ -105,11 +116,20 @@ class Judge:
             return True
         run = next((x for x in self.runs if x.server == server and x.ended_at > message.at + TOGETHER_S), None)
         for other in self.runs if run else ():
-            met_at = max(message.at, run.began_at, other.began_at)
-            has_met = other.server != server and met_at + TOGETHER_S < min(now, run.ended_at, other.ended_at)
-            if has_met and self._must_know(other.server, message, met_at):
-                return True
+            for met_at, parted_at in self._meetings(run, other, message.at) if other.server != server else ():
+                if met_at + TOGETHER_S < min(now, parted_at) and self._must_know(other.server, message, met_at):
+                    return True
         return False
+
+    def _meetings(self, run, other, since):
+        """Yield the spans in which two runs could reach each other. Some may be empty."""
+        met_at = max(since, run.began_at, other.began_at)
+        ended_at = min(run.ended_at, other.ended_at)
+        for cut in self.cuts:
+            if cut.server in (run.server, other.server):
+                yield met_at, min(cut.began_at, ended_at)
+                met_at = max(met_at, cut.ended_at)
+        yield met_at, ended_at
 
 
 def _covers(spans, start, end):

@@ -65,7 +65,10 @@ select 1 from past as same where address = ?1 and +rowid < 0 and +mac = ?2
     and began_at > ?3 - {SAME_EVENT_S} and began_at < ?3 + {SAME_EVENT_S}
     and abs(heard_at - ?4) < {SAME_EVENT_S} and abs(ended_at - ?5) < {SAME_EVENT_S} and (ended_at = heard_at) = ?6
     and (node != ?7 or node = ?8)
-    and not exists (select 1 from past where address = ?1 and began_at > same.began_at and began_at <= ?3)
+    and not exists (
+        select 1 from past where address = ?1 and began_at between same.began_at and ?3
+            and (began_at > same.began_at or +mac != ?2)
+    )
 """
 _SHIFT: Final = "update past set began_at = began_at + ?1, heard_at = heard_at + ?1, ended_at = ended_at + ?1"
 # A row's lease: for DHCPv6, the slot alone has to do.

@@ -8,8 +8,8 @@ The same rules apply to a new entry in the store, to a copy from a peer, and to 
 * None: the period is *open*. Versions before 0.14 wrote that for a running lease.
 * earlier than ``began_at``: the row is an *end mark*, and no period. The device's lease was over at ``began_at``.
 
-A node may have missed a release while it was down. So it ends the period ``BREAK_S`` before the first ACK since its
-start, and begins another. Only an answer *bridges* that break, after the peers' rows have had their say.
+A node may have missed a release while it was down or cut off. So it ends the period ``BREAK_S`` before the next ACK,
+and begins another. Only an answer *bridges* that break, after the peers' rows have had their say.
 
 In a row of DHCPv6, the address is a *slot*, the number that stands for an IPv6 address or prefix. In place of the MAC
 address there is a *holder key*, which also has the DUID (:mod:`ddhcp.core.ipv6.holder`).

@@ -11,7 +11,9 @@ from ddhcp.core import events as e
 from ddhcp.core.effects import SaveLease
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.records import StoredLease
+from ddhcp.daemon.cluster.history_exchange import HistoryExchange
 from ddhcp.daemon.history import recorder
+from ddhcp.daemon.names.leases import LocalLeases
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.store import history_writer
@@ -95,6 +97,40 @@ def test_without_an_outage_each_server_knows_the_exact_ends(site, asked):
     assert lan.periods(asked, 2) == about(came_at[1], renewed_at)
 
 
+@pytest.mark.parametrize("asked", [0, 1])
+def test_a_lease_whose_address_stays_a_regulars_ends_at_its_expiry(site, asked):
+    lan = site(2, HOUR_S)
+    lan.sent_names = {1: b"laptop"}
+    came_at = lan.lease(1, at=0)
+    lan.keep_renewing([1], 5 * HOUR_S, at=0)
+    ends_at = lan.prolong(1) + HOUR_S
+    hooks = []
+    lan.machines[0].daemon.runner.listeners.append(lambda call: hooks.append((call[0], lan.time())))
+    names = LocalLeases(lan.nodes[asked], lambda lease: b"", lambda: lan._enter(asked)[1])
+    lan.run_for(HOUR_S - 10)
+    assert any(page.leases for page in names.pages(0))
+    lan.run_for(20)
+    assert not any(page.leases for page in names.pages(0))
+    assert lan.periods(asked, 1) == about(came_at, ends_at)
+    lan.run_for(HOUR_S)
+    assert [
+        row.lease.state for row in lan.nodes[asked].snapshot(lan._enter(asked)[1]) if isinstance(row, SaveLease)
+    ] == ["kept"]
+    assert lan.periods(lan.alone(asked), 1) == about(came_at, ends_at)
+    assert hooks == [("release", pytest.approx(ends_at, abs=3))]
+
+
+def test_a_lease_that_a_partner_out_of_reach_has_renewed_does_not_end_with_its_copy(site):
+    lan = site(2)
+    lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.partition()
+    lan.run_for(270)
+    renewed_at = lan.prolong(1)
+    lan.run_for(LEASE_S - 100)
+    assert read_periods(lan.machines[1].path, HistoryQuery(lan.held[1]))[0].until >= renewed_at + LEASE_S
+
+
 def test_a_renewal_that_a_crash_has_kept_from_the_partner_still_counts(site):
     lan = site(2)
     lan.lease(1, at=0)
@@ -104,7 +140,7 @@ def test_a_renewal_that_a_crash_has_kept_from_the_partner_still_counts(site):
     lan.run_for(100)
     lan.start(0)
     lan.run_for(2 * HOUR_S)
-    assert renewed_at + LEASE_S <= lan.periods(1, 1)[1] < renewed_at + 2 * LEASE_S
+    assert renewed_at + LEASE_S <= lan.periods(1, 1)[1] < renewed_at + LEASE_S + HOUR_S
 
 
 @pytest.mark.parametrize("halt", [Site.stop, Site.crash])
@@ -160,6 +196,73 @@ def test_a_server_that_was_cut_off_copies_what_it_has_missed(site):
     lan.partition(is_cut=False)
     lan.run_for(200)
     assert lan.periods(lan.alone(1), 1) == about(came_at, came_at + lan.granted[1])
+
+
+@pytest.mark.parametrize(("splits_lan", "back_to"), [(False, 0), (False, 1), (True, 0)])
+def test_a_lease_that_was_released_beyond_a_cut_is_not_joined_with_the_next(site, splits_lan, back_to):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.partition(splits_lan=splits_lan)
+    lan.run_for(200)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.run_for(2 * HOUR_S)
+    back_at = lan.lease(1, at=back_to)
+    lan.partition(False)
+    lan.run_for(200)
+    assert lan.periods(1, 1) == about(came_at, left_at, back_at, None)
+
+
+def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_last_known_ack(site):
+    lan = site(2, lease_s=4 * HOUR_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.set_lease_time(LEASE_S)
+    lan.run_for(300)
+    lan.prolong(1)
+    lan.run_for(60)
+    lan.partition(splits_lan=False)
+    lan.keep_renewing([1], 2 * HOUR_S, at=0)
+    ends_at = lan.prolong(1) + lan.granted[1]
+    lan.run_for(4 * HOUR_S)
+    lan.partition(False)
+    lan.run_for(200)
+    assert lan.periods(0, 1) == about(came_at, ends_at + HOUR_S)
+
+
+def test_renewals_beside_a_dead_partner_add_no_periods(site):
+    lan = site(2, lease_s=HOUR_S)
+    lan.lease(1, at=0)
+    lan.crash(1)
+    lan.keep_renewing([1], 4 * HOUR_S, at=0)
+    assert len(read_periods(lan.machines[0].path, HistoryQuery(lan.held[1]))) == 1
+
+
+def test_while_one_of_three_is_missing_the_others_learn_of_each_others_releases(site):
+    lan = site(3, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.crash(2)
+    lan.run_for(HOUR_S)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.run_for(100)
+    assert lan.periods(lan.alone(1), 1) == about(came_at, left_at)
+
+
+@pytest.mark.parametrize(("missing", "copies"), [((), 0), ((2,), 2 * 10)])
+def test_reachable_servers_copy_only_while_another_is_missing_and_only_the_latest(site, monkeypatch, missing, copies):
+    lan = site(3)
+    for number in missing:
+        lan.crash(number)
+    lan.run_for(HOUR_S)
+    queries = []
+    copy = HistoryExchange.copy
+    monkeypatch.setattr(HistoryExchange, "copy", lambda *given: queries.append(given[2]) or copy(*given))
+    lan.run_for(600)
+    assert len(queries) == pytest.approx(copies, rel=0.2)
+    assert all(query.until < 400 for query in queries)
 
 
 def release_while_one_is_down(lan):
@@ -576,6 +679,23 @@ def test_an_outdated_record_of_the_former_mac_address_neither_ends_a_period_nor_
     phone.start(0)
     assert phone.periods(1, 1, fields=("began_at", "heard_at"))[-2:] == about(last, last)
     assert phone.history(1, dotted(phone.held[2]), at=int(phone.time()) - 5)[0]["mac"] == mac(2).hex(":")
+
+
+@pytest.mark.parametrize("busy", [0, 1])
+def test_after_a_split_the_mac_address_with_the_last_ack_keeps_the_lease(phone, busy):
+    phone.lease(1, at=0)
+    phone.run_for(30)
+    phone.partition(splits_lan=False)
+    for device in (2, 1, 2, 1):  # so that this server's record is of a later generation
+        phone.lease(device, at=busy)
+    phone.run_for(300)
+    last = phone.lease(2, at=1 - busy)
+    phone.run_for(100)
+    phone.partition(False)
+    phone.run_for(150)
+    for asked in (0, 1):
+        assert phone.nodes[asked].inspect.record_of(mac(2).ljust(16, b"\0")).address == phone.held[2]
+        assert phone.periods(asked, 1)[-1:] + phone.periods(asked, 2)[-2:] == about(last, last, None)
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ import pytest
 from ddhcp.core import dotted
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.dhcp import constants as c
-from support.history_judge import Holding, Judge, Message, Run
+from support.history_judge import Cut, Holding, Judge, Message, Run
 from support.history_lan import DAY_S, EPOCH, POOL, RETENTION_S, HistoryLan
 from support.repetitions import repeated_after
 from support.seeds import SEED
@@ -54,6 +54,7 @@ class Story:
         lan.sent_names = {phone.number: PHONE.hostnames[0] for phone in self._phones}
         self._runs = {}
         self._busy = set()  # the servers in the middle of a mishap
+        self._cut_off = None
         for number in self.servers:
             self._note_start(number)
 
@@ -68,6 +69,7 @@ class Story:
             self.lan.run_until(max(at, self.lan.now))
             if (wait_s := next(thread, None)) is not None:
                 self._begin(thread, wait_s)
+        self._heal()
         for number in self.lan.running():
             self.lan.set_clock(number)
             self.lan.set_retention(number, RETENTION_S)  # a replacement may have just started
@@ -190,12 +192,15 @@ class Story:
         while True:
             yield self._span_s(120, self._calm_s)
             free = [number for number in self.servers if number not in self._busy]
-            kind = self.rng.choice([self._restart, self._power_cut, self._power_cut, self._replace, None])
+            kind = self.rng.choice([self._restart, self._power_cut, self._power_cut, self._replace, self._cut, None])
             if kind is None:
                 self._change_lease_time()
             elif kind == self._replace:
-                if len(free) == 2:
+                if len(free) > 1 and not self._busy and self._cut_off is None:
                     self._begin(self._occupying(free, self._replace(self.rng.choice(free))))
+            elif kind == self._cut:
+                if len(self.servers) > 1 and self._cut_off is None:
+                    self._begin(self._cut(self.rng.choice(self.servers)))
             elif free:
                 off_s = self._span_s(2, 12 * HOUR_S)
                 for number in free if self.rng.random() < 0.4 else [self.rng.choice(free)]:
@@ -210,6 +215,21 @@ class Story:
         self.config = replace(self.config, lease_time_s=self.rng.choice(LEASE_TIMES_S))
         self._note(f"lease time {self.config.lease_time_s}")
         self.lan.set_lease_time(self.config.lease_time_s)
+
+    def _cut(self, number):
+        """Cut a server off from the others. The devices still reach all."""
+        self._note(f"server {number} is cut off")
+        self._cut_off = Cut(self.lan.machines[number], self._time)
+        self.judge.cuts.append(self._cut_off)
+        self.lan.cut = lambda sender, receiver: number in (sender, receiver)
+        yield self._span_s(5, 6 * HOUR_S)
+        self._heal()
+
+    def _heal(self):
+        if self._cut_off is not None:
+            self._note("the cut is healed")
+            self._cut_off.ended_at, self._cut_off = self._time, None
+            self.lan.partition(False)
 
     def _restart(self, number, off_s):
         self._halt(number, self.rng.choice([self.lan.stop, self.lan.crash]))
@@ -308,7 +328,9 @@ class Story:
 def play(seed, directory, patch, seconds):
     rng = random.Random(seed)
     settings = {"lease_time_s": rng.choice(LEASE_TIMES_S), "policy": Policy(reservations=(PHONE,))}
-    lan = HistoryLan(directory, patch, rng.choice([1, 2, 2]), seed=seed, skew_s=rng.choice([0.01, 0.5]), **settings)
+    lan = HistoryLan(
+        directory, patch, rng.choice([1, 2, 2, 3, 3]), seed=seed, skew_s=rng.choice([0.01, 0.5]), **settings
+    )
     lan.jitter_s = rng.choice([0.001, 0.05])
     with closing(lan):
         story = Story(lan, rng)

@@ -4,6 +4,9 @@ Without this, leases that began and ended in that time would be known to one nod
 
 Example: this node hears peer B until 10:00, and again from 10:30. It then fetches B's history since 10:00, less a
 margin. The first transfer after a start begins where this node's own history ended.
+
+While one of three partners is missing, the other two do not tell each other of releases, since no address can be freed.
+So they then copy each other's latest rows every minute.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from ...core import Node
 from ...primitives.identifiers import NodeIdentity
 from ...store.history import HistoryQuery
 from ...store.history_writer import CORRECTED_WITHIN_S
@@ -23,6 +27,7 @@ from ..cluster.requests import Outcome
 from .recorder import HistoryRecorder
 
 CHECK_INTERVAL_S: Final = 10.0
+FOLLOW_INTERVAL_S: Final = 60.0  # between the copies from a reachable peer while a partner is missing
 MAX_RETRY_S: Final = 3600.0  # the longest pause between attempts
 # A copy begins this much earlier than needed: a peer counts as silent only after a delay, and clocks may differ.
 MARGIN_S: Final = 300
@@ -42,7 +47,8 @@ class HistoryBackfill:
     ``stopped_at``: the Unix time of the last entry in this node's history before its start.
     """
 
-    def __init__(self, recorder: HistoryRecorder, cluster: ClusterDispatcher, stopped_at: float) -> None:
+    def __init__(self, node: Node, recorder: HistoryRecorder, cluster: ClusterDispatcher, stopped_at: float) -> None:
+        self._node = node
         self._recorder = recorder
         self._cluster = cluster
         self._stopped_at = stopped_at
@@ -69,10 +75,13 @@ class HistoryBackfill:
         if len(peers) <= SMALL_SWARM:
             for peer in peers:
                 self._peers.setdefault(peer, _Progress())
+        misses_partner = self._node.subnets.reach.misses_partner()
+        if misses_partner:
+            self._recorder.missed_partner_at = now
         for peer, progress in self._peers.items():
             if peer not in peers:
                 progress.is_current = False
-            elif progress.is_current:
+            elif progress.is_current and not misses_partner:
                 progress.complete_until = now
             elif now >= progress.fetch_at:
                 self._start_transfer(peer, progress)
@@ -84,13 +93,20 @@ class HistoryBackfill:
         if progress.complete_until is not None:
             age_s = self._now - progress.complete_until
             since = time.time() - age_s
-        margin_s = MARGIN_S + self._recorder.slack_s  # an older entry may stand for a renewal that was missed
+        margin_s = MARGIN_S
+        if not progress.is_current:  # an older entry may stand for a renewal that was missed
+            margin_s += self._recorder.slack_s
         query = HistoryQuery(None, max(0, int(since) - margin_s), int(age_s) + margin_s)
         store = partial(self._recorder.copy, peer)
-        self._cluster.history.copy(peer, query, store, self._now).then(partial(self._finish, progress))
+        self._cluster.history.copy(peer, query, store, self._now).then(partial(self._finish, progress, self._now))
 
-    def _finish(self, progress: _Progress, outcome: Outcome | Exception) -> None:
+    def _finish(self, progress: _Progress, began_at: float, outcome: Outcome | Exception) -> None:
         # ENDLESS: the peer has more pages than a transfer may have. Another attempt would end in the same way.
         progress.is_current = outcome in (Outcome.COMPLETE, Outcome.ENDLESS)
-        progress.retry_s = CHECK_INTERVAL_S if progress.is_current else min(MAX_RETRY_S, 2 * progress.retry_s)
-        progress.fetch_at = self._now + progress.retry_s
+        if progress.is_current:
+            progress.complete_until = began_at
+            progress.retry_s = CHECK_INTERVAL_S
+            progress.fetch_at = self._now + FOLLOW_INTERVAL_S
+        else:
+            progress.retry_s = min(MAX_RETRY_S, 2 * progress.retry_s)
+            progress.fetch_at = self._now + progress.retry_s

@@ -53,7 +53,8 @@ _CIRCUIT_ID, _REMOTE_ID = 1, 2  # RFC 3046 2.0
 class HistoryRecorder:
     """Writes the lease history through ``save``. ``clock`` is the node's; ``names()`` looks up host names.
 
-    ``retention_s`` is the retention time; 0 disables recording.
+    ``retention_s`` is the retention time; 0 disables recording. ``missed_partner_at``: when a partner was last out of
+    reach, and may have received releases.
     """
 
     def __init__(
@@ -64,6 +65,7 @@ class HistoryRecorder:
         self._names = names
         self._clock = clock
         self.retention_s = 0
+        self.missed_partner_at = -math.inf
         self._written: OrderedDict[Address, StoredPast] = OrderedDict()  # this run's last entry
         self._to_wall = time.time() - clock()
         self._resumed_at = -math.inf  # after a pause of the machine, which hides when the earlier ACKs were
@@ -136,13 +138,17 @@ class HistoryRecorder:
         """Add the history of the leases in a batch of store rows to that batch."""
         if not self.retention_s:
             return
-        self._follow_clock(self._clock())
+        now = self._clock()
+        self._follow_clock(now)
         for lease in {row.lease.address: row.lease for row in rows if isinstance(row, SaveLease)}.values():
             ack = self._node.inspect.last_ack(lease)
             if lease.state != "leased":
                 rows += self._of_end(lease, ack)
             elif ack is not None and ack[0] >= self._resumed_at:  # a lease is also stored again after a restart
                 rows += self._of_ack(lease, *ack)
+                # A lease's last row as it expires. Partners may agree on its end only days later.
+                if lease.expires_at <= now and self._node.subnets.reach.knows_renewals_since(ack[0]):
+                    rows += self._of_end(lease, ack)
 
     def record(self, lease: StoredLease) -> None:
         """Record an address that a host has registered, which is not kept in the lease store."""
@@ -260,21 +266,30 @@ class HistoryRecorder:
             is_recorded = (last and last.kind == "exact-end") or lease.released_at < now - _BACKDATED_S
             return [] if is_recorded else [ending(min(ends_at, now), is_exact=True)]
         if ends_at <= now:
-            # If the address was held for longer, a partner may have renewed the lease just before a crash.
+            # If the address was held for longer, a partner may have renewed the lease before a crash, or in a cut.
             is_on_time = now <= acked_at + with_margin_s(ends_at - acked_at) + 2 * ROUNDING_S
             is_shortened = ends_at - acked_at < lease.term_s - ROUNDING_S
-            if is_on_time or is_shortened:
+            if is_on_time or (is_shortened and acked_at > self.missed_partner_at):
                 return [ending(ends_at, is_exact=lease.state == "expired")]
         if lease.state == "kept":  # the replicas have yet to agree that no grant has followed
             return []
         return [ending(now, is_exact=ack is not None and lease.state == "released")]
 
     def _granting(self, past: StoredPast) -> list[SavePast]:
-        """Return the entry of an ACK, after a break if it is the first since the start. A full cache cannot tell."""
-        if past.address in self._written or len(self._written) >= MAX_CACHED_WRITES:
+        """Return the entry of an ACK, after a break if a release may have been missed since the last entry."""
+        if not self._may_have_missed_release(past):
             return [self._next_entry(past)]
         before = StoredPast(past.address, past.mac, past.at - BREAK_S, None, is_since_boot=True, kind="latest-end")
         return [SavePast(before, kept_since=0.0), self._next_entry(past)]
+
+    def _may_have_missed_release(self, ack: StoredPast) -> bool:
+        last = self._written.get(ack.address)
+        if last is None:  # the first entry since the start, unless the cache is full
+            return len(self._written) < MAX_CACHED_WRITES
+        if last.at >= self.missed_partner_at or ack.at < last.at + SAME_EVENT_S:
+            return False
+        # Beside a partner that is dead for weeks, each renewal would add a period.
+        return not self._node.subnets.reach.has_silent_partner(self._clock())
 
     def _ending(self, address: Address, holder: bytes, at: float, *, is_exact: bool) -> SavePast:
         kind: PastKind = "exact-end" if is_exact else "latest-end"
