@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 
@@ -107,6 +109,14 @@ def test_only_a_later_renewal_moves_a_device(stage):
     expect(stage.tile(3).get_by_role("link").first).to_have_attribute("href", "#/devices?node=mast-3")
     expect(stage.page.locator("#device-total")).to_have_text("6 devices")
     assert "islander" not in stage.page.evaluate("JSON.stringify([localStorage, sessionStorage])")
+
+
+def test_a_roam_is_not_dated_before_the_device_was_last_seen_elsewhere(stage):
+    stage.put("phone", "10.0.0.1", 1, heard_ago_s=5)
+    stage.open()
+    stage.put("phone", "10.0.0.1", 2, there_s=3600)
+    stage.refresh()
+    expect(stage.page.locator("#latest time")).to_have_text(re.compile(r"^\d+s ago"))
 
 
 def test_a_device_of_unknown_place_is_counted_and_its_renewal_is_no_event(stage):

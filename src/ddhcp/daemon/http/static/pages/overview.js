@@ -78,9 +78,10 @@ function Charts({ data }) {
     </div>`;
 }
 
-const Redundancy = ({ failover, stop }) => html`
+const Redundancy = ({ failover, stop, isAlone }) => html`
   <div class="redundancy quiet" data-level=${failover.level ?? "unknown"}>
-    <p><strong id="verdict" role="status">${failover.headline}</strong> <span id="verdict-detail">${failover.text}</span></p>
+    <p><strong id="verdict" role="status">${failover.headline}</strong> <span id="verdict-detail">${failover.text}</span>
+      ${isAlone && html` <a href=${href("servers")}>Add a server</a>`}</p>
     ${stop && html`<p id="stop">This server is ${stop.safe ? "safe" : "not safe"} to stop now. ${plain(stop.reason)}</p>`}
   </div>`;
 
@@ -111,7 +112,7 @@ export function Overview() {
   const Top = isMesh ? Glance : (current.data && Partners) ?? Summary;
   const service = html`<p id="service" role="status">${plain(devices.text)}</p>`;
   const showsStop = stop?.safe || !current.data?.alone; // that a single server is not safe to stop is no news
-  const redundancy = failover.headline && html`<${Redundancy} failover=${failover} stop=${showsStop && stop} />`;
+  const redundancy = failover.headline && html`<${Redundancy} failover=${failover} stop=${showsStop && stop} isAlone=${!current.error && current.data.alone} />`;
   // The redundancy of a mesh node would repeat each fault of the mesh, unless the node has a failover partner.
   const foldsRedundancy = isMesh && partnersOf(current.data).length === 0;
   const replication = problems.length === 0 && html`<p class="quiet small">${failover.text}</p>`;
