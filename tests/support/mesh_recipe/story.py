@@ -39,7 +39,7 @@ def play(village: Village, release: Path) -> None:
     expect_online(devices)
     for node in nodes:
         assert _name_behind_link(devices[1], printed[node]) == f"node{node.number}", printed[node]
-        assert f"http://{node.address}:" in printed[node]
+        assert f"https://{node.address}:" in printed[node]
     expect_answers_to_probes(devices[0], far)
     uplink.operate("ddhcpctl check")  # it fails on any finding
     vpn.upgrade_beside_a_vpn(village, uplink, far, devices[2])
