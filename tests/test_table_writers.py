@@ -20,6 +20,7 @@ METHODS = [
     # The lease table indexes addresses by block, so it mirrors each block's ownership and replica set.
     ("leases", "set_own", "ownership"),
     ("leases", "set_open", "authority"),
+    ("leases", "mark_sent", "replication"),
     ("leases", "add_block drop_block set_founder close_proposals", "state"),
 ]
 # The usual variable name of a table's rows, and the one layer that may assign to their fields.

@@ -531,6 +531,14 @@ class LeaseTable(FreeAddresses):
             lease.expires_at = until
             self._expiries.add(lease)
 
+    def mark_sent(self, address: Address) -> bool:
+        """Note that the record of an address leaves this node. Returns whether its stored row says otherwise."""
+        lease = self.at(address)
+        if lease is None or not lease.is_unsent:
+            return False
+        lease.is_unsent = False
+        return True
+
     def close_proposals(self, index: BlockIndex) -> None:
         """Discard this node's proposals to end bindings in a block, with the votes that the replicas have cast."""
         for lease in self.in_block(index):
