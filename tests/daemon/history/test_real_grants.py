@@ -37,6 +37,14 @@ class Site(HistoryLan):
             self.launch(number, self.nodes[number].config)
         self.run_for(30)
 
+    def reboot_servers(self):
+        """Boot all servers, whose new entries then go into their journals."""
+        numbers = self.running()
+        for number in numbers:
+            self.stop(number)
+            self.power_on(number)
+        self.start(*numbers)
+
     def lease(self, device, at=None):
         """Let a device get a lease, and return when that was."""
         assert self.boot(device, at) or self.boot(device, at)
@@ -216,6 +224,7 @@ def test_a_lease_that_was_released_beyond_a_cut_is_not_joined_with_the_next(site
 
 def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_last_known_ack(site):
     lan = site(2, lease_s=4 * HOUR_S)
+    lan.reboot_servers()
     came_at = lan.lease(1, at=0)
     lan.run_for(30)
     lan.set_lease_time(LEASE_S)
@@ -228,7 +237,9 @@ def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_l
     lan.run_for(4 * HOUR_S)
     lan.partition(False)
     lan.run_for(200)
-    assert lan.periods(0, 1) == about(came_at, ends_at + HOUR_S)
+    began_at, ended_at = lan.periods(0, 1)
+    assert [began_at] == about(came_at)
+    assert ends_at - 3 <= ended_at <= ends_at + HOUR_S + 3
 
 
 def test_renewals_beside_a_dead_partner_add_no_periods(site):
@@ -679,6 +690,23 @@ def test_an_outdated_record_of_the_former_mac_address_neither_ends_a_period_nor_
     phone.start(0)
     assert phone.periods(1, 1, fields=("began_at", "heard_at"))[-2:] == about(last, last)
     assert phone.history(1, dotted(phone.held[2]), at=int(phone.time()) - 5)[0]["mac"] == mac(2).hex(":")
+
+
+def test_a_reserved_lease_that_runs_out_on_one_side_of_a_cut_goes_on_at_the_other(phone):
+    phone.reboot_servers()
+    phone.lease(2, at=0)  # so that this server can free the address alone
+    phone.give_back(2, at=0)
+    phone.partition(splits_lan=False)
+    phone.run_for(200)
+    came_at = phone.lease(1, at=0)
+    phone.run_for(HOUR_S / 2)
+    ends_at = phone.lease(1, at=1) + phone.granted[1]
+    phone.run_for(2 * HOUR_S)
+    phone.partition(False)
+    phone.run_for(100)
+    began_at, ended_at = phone.periods(0, 1)
+    assert [began_at] == about(came_at)
+    assert ended_at >= ends_at - 3
 
 
 @pytest.mark.parametrize("busy", [0, 1])

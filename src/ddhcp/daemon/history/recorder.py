@@ -170,7 +170,8 @@ class HistoryRecorder:
         if event.startswith("release"):
             # Another device ends the period by its ACK. Its record alone may be an outdated one from a returning peer.
             record = self._node.inspect.record(address)
-            if lease is None and (record is None or record.state not in ("leased", "kept")):
+            is_unbound = record is None or record.state not in ("leased", "kept")
+            if lease is None and is_unbound and not self._may_run_elsewhere(address):
                 self._save(self._ending(address, mac, now, is_exact=False))
             return
         ack = self._node.inspect.last_ack(lease) if lease else None
@@ -265,6 +266,8 @@ class HistoryRecorder:
             last = self._written.get(lease.address)
             is_recorded = (last and last.kind == "exact-end") or lease.released_at < now - _BACKDATED_S
             return [] if is_recorded else [ending(min(ends_at, now), is_exact=True)]
+        if self._may_run_elsewhere(lease.address):
+            return []
         if ends_at <= now:
             # If the address was held for longer, a partner may have renewed the lease before a crash, or in a cut.
             is_on_time = now <= acked_at + with_margin_s(ends_at - acked_at) + 2 * ROUNDING_S
@@ -274,6 +277,10 @@ class HistoryRecorder:
         if lease.state == "kept":  # the replicas have yet to agree that no grant has followed
             return []
         return [ending(now, is_exact=ack is not None and lease.state == "released")]
+
+    def _may_run_elsewhere(self, address: Address) -> bool:
+        """Return whether an address that is free here may be leased: each side of a cut serves a reserved host."""
+        return self._node.subnets.reach.misses_partner() and self._node.inspect.is_for_a_host(address)
 
     def _granting(self, past: StoredPast) -> list[SavePast]:
         """Return the entry of an ACK, after a break if a release may have been missed since the last entry."""
