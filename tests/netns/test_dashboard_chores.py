@@ -394,6 +394,7 @@ def test_a_spreadsheet_is_imported_and_exported(pair, page, tmp_path):
         with page.expect_download() as download:
             press(page, f"Export {what}")
         assert row in download.value.path().read_text()
+        assert download.value.path().read_text().rfind("\ufeff") == 0  # which tells Excel the encoding
 
 
 def test_a_subnet_gets_a_range_and_any_option(pair, page):

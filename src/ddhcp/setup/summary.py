@@ -245,7 +245,7 @@ def text(result: Object, *, with_join_command: bool, explained: Collection[str] 
     if result["dashboard"]:
         lines.append(f"Dashboard  {result['dashboard']}")
         if result["dashboard"].startswith("https:"):
-            lines.append("           if the certificate is self-signed, accept the browser's warning")
+            lines.append("           the browser may ask you to accept its certificate")
     if result["dns"]:
         lines.append(f"DNS        have your resolver forward the clients' domain to {result['dns'][0]}")
     if result["alerts"]:
