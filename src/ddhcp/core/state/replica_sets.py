@@ -53,8 +53,8 @@ class ReplicaSet:
 
     __slots__ = (
         "adopted_at", "claim_asked_at", "contender", "epoch", "founder", "has_chosen_members", "index", "intact",
-        "is_fenced", "joined_at", "lost_at", "members", "needs_all", "newcomers", "outsider", "peers", "refused",
-        "round", "syncing_since", "uncompared", "unknown_leases_until", "unmerged",
+        "is_fenced", "joined_at", "left_at", "lost_at", "members", "needs_all", "newcomers", "outsider", "peers",
+        "refused", "round", "syncing_since", "uncompared", "unknown_leases_until", "unmerged",
     )  # fmt: skip
 
     def __init__(self, index: BlockIndex, epoch: int, founder: NodeIdentity) -> None:
@@ -64,6 +64,7 @@ class ReplicaSet:
         self.members: dict[NodeIdentity, StoredMember] = {}  # always has SELF, and not as DOWN
         self.peers: list[Peer] = []  # exactly the other members that are not down
         self.lost_at = LONG_AGO  # the latest loss of a member whose grants may be unknown here
+        self.left_at = LONG_AGO  # when a member last went down, even if the set no longer lists that member
         self.joined_at = LONG_AGO  # when this node joined on invitation
         self.claim_asked_at = LONG_AGO  # when this node last asked the members for a missing claim
         self.has_chosen_members = False
@@ -329,6 +330,8 @@ class ReplicaSets:
             if merged != ours:
                 replicas.members[theirs.node] = merged
                 has_changed = True
+                if merged.state == DOWN and ours is not None and ours.state != DOWN:
+                    replicas.left_at = max(replicas.left_at, _lost_at(merged))
                 is_new = ours is None or merged.rank > ours.rank
                 if is_new and theirs.node != SELF and theirs.node not in replicas.newcomers:
                     replicas.newcomers.append(theirs.node)
