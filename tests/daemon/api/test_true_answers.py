@@ -280,3 +280,16 @@ def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed):
         assert (counted["states"], counted["by_node"]) == ({"kept": 4}, {})
     assert lan.boot(1)
     assert "leased" in dict(states_and_servers(lan.servers[0]))
+
+
+def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(lan):
+    assert lan.boot(1)
+    lan.keep_renewing([1], 5 * 3600)
+    lan.run_for(3 * 3600)
+    for server in lan.servers:
+        assert [state for state, _ in states_and_servers(server)] == ["expired"]
+        for subject in (DEVICE, dotted(lan.held[1])):
+            text = " ".join(said(server, subject))
+            assert "is kept for that device for up to 4d" in text
+            assert "it is free" not in text
+            assert "would be offered" not in text

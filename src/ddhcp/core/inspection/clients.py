@@ -20,7 +20,7 @@ from .class_samples import deciding_classes, samples
 from .renewal_trial import RenewalTrial
 from .subnets import SubnetInspection
 
-DENIALS: Final = ("denied", "denied-host", "denied-class")  # by the deny list, a reservation, a class
+DENIALS: Final[tuple[str, ...]] = ("denied", "denied-host", "denied-class")  # by the list, a reservation, a class
 
 
 class _Rules:
@@ -74,7 +74,7 @@ class ClientInspection(Component):
             return "denied"
         reasons = [policy.denied for policy in self.policies_of(chaddr)]
         # A MAC address alone does not tell the classes.
-        certain = DENIALS if self._decisions.request_of(chaddr) else ("denied-host",)
+        certain: tuple[str, ...] = DENIALS if self._decisions.request_of(chaddr) else ("denied-host",)
         return reasons[0] if reasons and all(reason in certain for reason in reasons) else ""
 
     def denial_of_lease(self, lease: StoredLease) -> str:

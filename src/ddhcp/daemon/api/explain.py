@@ -15,6 +15,7 @@ from ...console.phrases import listed
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.bindings import lease_time
+from ...core.bindings.regulars import KEPT_FOR_S
 from ...core.inspection.clients import DENIALS
 from ...core.inspection.service import LEFT_TO_OTHERS
 from ...core.inspection.tables import Inspection
@@ -211,7 +212,7 @@ def availability(inspect: Inspection, address: Address, now: float) -> str:
         return f"only {node_text(inspect, allocator)} may lease it, until this server takes over"
     if inspect.waits.is_deferred(address, now):
         return "a client of another server may still use it, so new clients get it last"
-    return "it is free"
+    return "it is free" if inspect.is_free(address) else "it is set aside"
 
 
 def explain_client(
@@ -233,7 +234,8 @@ def explain_client(
     last += describe_request(node, chaddr)
     if known is not None:
         about_leases = [_describe_ipv4_lease(node, each, now) for each in (known, *_former_leases(node, known))]
-        prospect = [] if denial or known.state in ("leased", "offered") else _prospect(node, chaddr, now)
+        has_address = known.state in ("leased", "offered") or inspect.is_kept(known.address)
+        prospect = [] if denial or has_address else _prospect(node, chaddr, now)
         if_nowhere += prospect
         because = [*prospect, *reservation, *about_leases, *last, *_describe_subnet(node, known.address, now)]
     else:
@@ -501,6 +503,11 @@ def describe_lease(inspect: Inspection, lease: StoredLease, address: str, who: s
             return (
                 f"{address} was released by {who}; {availability(inspect, lease.address, now)}. "
                 "Its former client is preferred."
+            )
+        case "expired" if inspect.is_kept(lease.address):
+            return (
+                f"The lease of {address} to {who} expired {duration(-left_s)} ago. The address is kept for that "
+                f"device for up to {duration(KEPT_FOR_S)} from then, unless free addresses run short."
             )
         case "expired":
             return (
