@@ -37,9 +37,9 @@ def test_vendor_lookup_skips_locally_administered_macs() -> None:
 
 @pytest.mark.parametrize(
     ("text", "found"),
-    [("print", {"Printer"}), ("10.0.0.1", {None}), ("cellar", {None}), ("raspberry", {"phone", None, "Printer"}),
+    [("print", {"Printer"}), ("0.0.1", {None}), ("cellar", {None}), ("raspberry", {"phone", None, "Printer"}),
      ("b827eb0000", {"phone", None, "Printer"}), ("b8-27-eb", {"phone", None, "Printer"}), ("nobody", set()),
-     ("", {"phone", None, "Printer"})],
+     ("", {"phone", None, "Printer"}), ("10.0.0.1", set()), ("10.0.0.10", {None})],
 )  # fmt: skip
 def test_search_matches_any_client_field(text: str, found: set[str | None]) -> None:
     matches = matcher(text)

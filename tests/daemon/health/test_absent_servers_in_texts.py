@@ -40,7 +40,7 @@ def test_the_addresses_that_a_stopped_partner_has_kept_are_not_called_free():
     assert not any(map(lan.nodes[0].inspect.waits.absent_allocator, pool))
     lan.stop(1)
     said = [explained(host, address) for address in pool]
-    assert sum("it is free" in each for each in said) == host.ask("status")["leases"]["free"]
+    assert sum("it is free" in each for each in said) == host.ask("status")["addresses"]["available"]
     assert any("only the server at 10.0.0.3 may lease it" in each for each in said)
 
 
