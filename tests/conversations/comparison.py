@@ -5,6 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
+
+_HERE = Path(__file__).parent
+_PAGES = (_HERE / "README.md", _HERE.parents[1] / "docs/reference/support.md")
 
 
 @dataclass
@@ -43,10 +47,13 @@ class Difference:
 
 @dataclass(frozen=True)
 class Deliberate:
-    """A kind of difference that is intended. ``documented`` is quoted from its line in docs/reference/support.md."""
+    """A kind of difference that is intended. ``documented`` is quoted from its line in one of ``_PAGES``."""
 
     documented: str
     applies: Callable[[Difference], bool]
+
+    def is_documented(self) -> bool:
+        return any(self.documented in page.read_text() for page in _PAGES)
 
 
 def seeds(*, default: int) -> range:

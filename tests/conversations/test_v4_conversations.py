@@ -62,9 +62,8 @@ def test_only_unanimous_servers_in_the_same_situation_count(theirs, situation, i
     assert bool(differences(references, [Outcome("renew", situation, {"answer": "NAK"})])) is is_found
 
 
-def test_each_deliberate_difference_is_in_the_manual() -> None:
-    manual = (Path(__file__).parents[2] / "docs/reference/support.md").read_text()
-    assert [each.documented for each in DELIBERATE if each.documented not in manual] == []
+def test_each_deliberate_difference_is_documented() -> None:
+    assert [each.documented for each in DELIBERATE if not each.is_documented()] == []
 
 
 @pytest.mark.first_case_quick

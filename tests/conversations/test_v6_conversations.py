@@ -39,6 +39,5 @@ def test_ddhcp_does_what_kea_does(lab: ServerLab, tmp_path: Path, seed: int) -> 
         assert not found, "\n".join((f"with {count} server(s):", *map(str, found)))
 
 
-def test_each_deliberate_difference_is_in_the_manual() -> None:
-    manual = (Path(__file__).parents[2] / "docs/reference/support.md").read_text()
-    assert [each.documented for each in DELIBERATE if each.documented not in manual] == []
+def test_each_deliberate_difference_is_documented() -> None:
+    assert [each.documented for each in DELIBERATE if not each.is_documented()] == []

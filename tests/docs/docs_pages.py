@@ -9,7 +9,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-READMES = ("README.md", "bench/README.md", "bench/RESULTS.md", "packaging/examples/README.md")
+READMES = ("README.md", "bench/README.md", "bench/RESULTS.md", "packaging/examples/README.md", "tests/README.md")
 PAGES = [*sorted((ROOT / "docs").rglob("*.md")), *(ROOT / name for name in READMES)]
 
 _FENCE = re.compile(r"^( *)```([^\n]*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
