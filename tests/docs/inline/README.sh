@@ -1,2 +1,1 @@
 make help
-ddhcpctl config set peer-down-after=never
