@@ -86,11 +86,11 @@ nav:
   - Explanation:
       - explanation/how-it-works.md
       - explanation/comparison.md
-      - explanation/protocol.md
-      - explanation/wire-formats.md
       - explanation/performance.md
   - Development:
       - development/index.md
+      - explanation/protocol.md
+      - explanation/wire-formats.md
       - development/safety.md
       - development/simulator.md
       - development/evaluation.md

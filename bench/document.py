@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from bench import rounds
@@ -305,19 +306,17 @@ def _rough_rate(results: Results, scenario: Scenario, program: str) -> str:
 
 
 def _headlines(results: Results) -> str:
-    """Return the README's table of speeds, below its method."""
+    """Return the README's paragraph on speed. It begins with the lease history on, since that is the default."""
     machine = results["machine"]
-    method = paragraph(
-        f"The [benchmark](docs/explanation/performance.md) compares {build_name(machine)} and Kea {machine['kea']}. "
-        "Only ddhcp probes addresses and syncs each lease. Its lease history, which `ddhcp init` turns on for a LAN, "
-        "is off unless stated."
+    rate = partial(_rough_rate, results)
+    return paragraph(
+        f"**Speed.** With the lease history that `ddhcp init` turns on, one server takes {rate(SINGLE, WITH_HISTORY)} "
+        f"new clients a second, and a pair {rate(PAIR, WITH_HISTORY)}. Kea {machine['kea']}, which neither probes "
+        f"addresses nor syncs each lease, takes {rate(SINGLE, SINGLE.rival)} and {rate(PAIR, PAIR.rival)}. "
+        f"Without the history, ddhcp takes {rate(SINGLE, DDHCP)} and {rate(PAIR, DDHCP)}, or {rate(SINGLE, PURE)} and "
+        f"{rate(PAIR, PURE)} in pure Python. For DHCPv6, one server then takes {rate(IPV6, DDHCP)}, and Kea "
+        f"{rate(IPV6, IPV6.rival)}. The [benchmark](docs/explanation/performance.md) measured {build_name(machine)}."
     )
-    rows = []
-    for title, scenario in (("one server", SINGLE), ("a pair", PAIR), ("one DHCPv6 server", IPV6)):
-        programs = (DDHCP, WITH_HISTORY, PURE, scenario.rival)
-        rows.append([title, *(_rough_rate(results, scenario, program) for program in programs)])
-    heads = ["new clients a second", "compiled", "compiled, with the history", "pure Python", "Kea"]
-    return "\n\n".join([method, table(heads, rows)])
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {

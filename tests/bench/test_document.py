@@ -94,8 +94,10 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     status, page = write(found)
     assert status == 0
     assert "compiled build of ddhcp 0.5.0 and Kea 3.0.4." in page
-    assert "| one server | 2,000 | 1,700 | 310 | 1,000 |" in page
-    assert "| one DHCPv6 server | 500 | not measured | not measured | 1,000 |" in page
+    assert "one server takes 1,700 new clients a second, and a pair 2,000. Kea 3.0.4," in page
+    assert "takes 1,000 and 1,000. Without the history, ddhcp takes 2,000 and 2,000, or 310 and 2,000 in pure" in page
+    assert "one server then takes 500, and Kea 1,000." in page
+    assert "measured the compiled build of ddhcp 0.5.0." in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
 
@@ -139,14 +141,14 @@ def test_only_the_benchmarks_page_says_that_rounds_disagree(write) -> None:
     found = complete()
     found["runs"]["single ddhcp"][0]["acquire"] = {"per_s": 900}
     assert "| faster; rounds disagree |" in SECTIONS["new clients"](found)
-    assert "| one server | 2,000 |" in write(found)[1]
+    assert "rounds disagree" not in write(found)[1]
 
 
 def test_the_headlines_admit_a_lower_median_although_rounds_disagree(write) -> None:
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "| a pair | 900 |" in write(found)[1]
+    assert "ddhcp takes 2,000 and 900," in write(found)[1]
 
 
 def test_written_and_unwritten_renewals_stand_apart() -> None:

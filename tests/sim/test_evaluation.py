@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from dataclasses import replace
 from pathlib import Path
@@ -114,9 +113,10 @@ def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
     published = (Path(__file__).parents[2] / "README.md").read_text()
     readme = fill_readme(published.replace(MARK, f"{MARK} outdated"), results)
     assert "addresses given to two devices | 0 (700) | 0 |" in page(results, [])
-    assert re.search(r"in a /17 \| 0 of 3 .*\n\| the same in a /27 \| 1 of 3 \| 0 of 3 ", readme)
+    words = " ".join(readme.split())
+    assert "In a /17, 0 of 3 runs gave an address to two devices, and 0 of 3 with ddhcpd." in words
+    assert "In a tight /27, 1 of 3 did, 0 of 3 without disks, and 0 of 3 with ddhcpd." in words
     assert "outdated" not in readme
-    assert "medians of 3 runs" in " ".join(readme.split())
     assert readme.endswith(published.partition(MARK)[2].partition(END)[2])
 
 
@@ -124,16 +124,13 @@ def test_each_contender_has_its_own_column() -> None:
     def figures(scenario, run):
         mark = 10 * (1 + run.has_disks + 2 * (run.kind == "classic")) + (run.block_timeout_s == 60)
         air = mark * run.nodes * (2 if scenario == "aged-day" else 1)
-        return {"packets": mark, "air bytes": air, "renumbered": mark, "renumbered on return": 100}
+        return {"packets": mark, "air bytes": air, "minutes offline": mark + 100, "bytes": mark + 200}
 
     results = made_up(figures)
-    method, table = fill_readme(MARK + END, results).split("\n\n")[1:3]
-    assert "simulation" in method
-    assert len(table.splitlines()) == 2 + 8
-    assert "| ddhcp without disks, 5 min leases | ddhcpd (model), 5 min leases |" in table
-    assert "| address changes | 121 | 111 | 130 |" in table
-    assert "| life cycle packets a second, 2 nodes | 21 | 11 | 30 | 0 |" in table
-    assert "100 nodes, new / aged | 2,100 / 4,200 | 1,100 / 2,200 | 3,000 |" in table
+    headlines = " ".join(fill_readme(MARK + END, results).split())
+    assert "for 121 minutes in all, against 130 with a model of ddhcpd" in headlines
+    assert "221 bytes a second, against ddhcpd's 230." in headlines
+    assert "2 nodes send 21 *life cycle packets* a second, against 30." in headlines
     text = page(results, [])
     assert "`-B 60` | 2 |  |  | 31 |" in text
     assert "air | 2 / 100 / 300 | 42 / 2,100 / 6,300 | 22 / 1,100 / not measured | 60 / 3,000 / 9,000 |" in text

@@ -1,28 +1,17 @@
-"""Summarise the evaluation in the README and the guides: a table of eight rows, and a sentence on air."""
+"""Summarise the evaluation in the README and the guides: a paragraph of headlines, and a sentence on air."""
 
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Sequence
 from statistics import median
 
-from .measurement import CENTRAL, CLASSIC, COMPARED, MAX_DISKLESS_NODES, RECIPE_PREFIX_LEN, Contender, select, values
-from .tables import Results, air_ratios, number, runs_with_duplicate, table, tight_pool, version
+from .measurement import CLASSIC, COMPARED, RECIPE, RECIPE_PREFIX_LEN, select, values
+from .tables import Results, air_ratios, number, runs_with_duplicate, tight_pool, version
 
 MARK = "<!-- measured: mesh -->"
 AIR_MARK = "<!-- measured: air -->"
 END = "<!-- end -->"
 _WIDTH = 120
-
-_METHOD = (
-    "The table is from a [simulation](docs/development/evaluation.md) of ddhcp {version}. {nodes} nodes serve "
-    "{devices} devices at a time, mostly models of phones, through three hours of reboots, power cuts and splits. "
-    "`ddhcpd` has the settings of Gluon's package. The central server never fails, but serves nobody beyond a split. "
-    "Figures are medians of {runs} runs, and of fewer in the last two rows; lower is better. "
-    "*Life cycle packets* are sent while no node comes or goes, and no device asks. "
-    "On the air, a multicast or an ARP probe reaches every node, and a unicast crosses three links. "
-    "An aged mesh keeps the addresses of absent devices."
-)
 
 
 def fill_air(text: str, results: Results) -> str:
@@ -41,51 +30,34 @@ def fill_readme(text: str, results: Results) -> str:
     before, _, rest = text.partition(MARK)
     if END not in rest:
         return text
-    lived_in = select(results, "lived-in")
-    setup = lived_in[0].run.setup()
-    runs = len({each.run.seed for each in lived_in})
-    method = _METHOD.format(version=version(results), nodes=setup.nodes, devices=setup.clients, runs=runs)
-    heading = ["", *(contender.title for contender in (*COMPARED, CENTRAL))]
-    figures = table(heading, [*_lived_in_rows(results), _life_cycle_row(results), _air_row(results)])
-    return "\n\n".join([before + MARK, textwrap.fill(method, _WIDTH), figures, END + rest.partition(END)[2]])
+    headlines = textwrap.fill(_headlines(results), _WIDTH)
+    return "\n\n".join([before + MARK, headlines, END + rest.partition(END)[2]])
 
 
-def _lived_in_rows(results: Results) -> list[list[str]]:
-    central = select(results, "central")  # the pool's size does not matter to it
-    roomy = [*(select(results, "lived-in", each, pool_prefix_len=RECIPE_PREFIX_LEN) for each in COMPARED), central]
-    tight = [*(select(results, "lived-in", each, pool_prefix_len=None, loss=0.0) for each in COMPARED), central]
-
-    def row(title: str, *figures: str) -> list[str]:
-        sums = [[sum(each.figures[figure] for figure in figures) for each in runs] for runs in roomy]
-        return [title, *map(_median, sums)]
-
-    return [
-        row("minutes without an address, all devices together", "minutes offline"),
-        row("waits of over 10 s for an answer", "long waits"),
-        row("address changes", "renumbered", "renumbered on return"),
-        [f"runs that gave an address to two devices, in a /{RECIPE_PREFIX_LEN}", *map(runs_with_duplicate, roomy)],
-        [f"the same in a {tight_pool(results)}", *map(runs_with_duplicate, tight)],
-        row("bytes a second between the servers", "bytes"),
-    ]
-
-
-def _life_cycle_row(results: Results) -> list[str]:
+def _headlines(results: Results) -> str:
+    ours = select(results, "lived-in", RECIPE, pool_prefix_len=RECIPE_PREFIX_LEN)
+    classic = select(results, "lived-in", CLASSIC, pool_prefix_len=RECIPE_PREFIX_LEN)
+    tight, tight_diskless, tight_classic = (
+        runs_with_duplicate(select(results, "lived-in", each, pool_prefix_len=None, loss=0.0)) for each in COMPARED
+    )
+    setup = ours[0].run.setup()
     nodes = max((each.run.nodes for each in select(results, "life-cycle")), default=0)
-    cells = [_median(values(select(results, "life-cycle", each, nodes=nodes), "packets")) for each in COMPARED]
-    return [f"life cycle packets a second, {nodes} nodes", *cells, "0"]
+    idle = select(results, "life-cycle", nodes=nodes)
+    return (
+        f"**Meshes.** In a [simulation](docs/development/evaluation.md) of ddhcp {version(results)}, {setup.nodes} "
+        "nodes with disks go through three hours of reboots, power cuts and splits. In the median run, their "
+        f"{setup.clients} devices are without an address for {_median(ours, 'minutes offline')} minutes in all, "
+        f"against {_median(classic, 'minutes offline')} with a model of ddhcpd, and "
+        f"{_median(select(results, 'central'), 'minutes offline')} with one central server. "
+        f"In a /{RECIPE_PREFIX_LEN}, {runs_with_duplicate(ours)} runs gave an address to two devices, and "
+        f"{runs_with_duplicate(classic)} with ddhcpd. In a tight {tight_pool(results)}, {tight} did, "
+        f"{tight_diskless} without disks, and {tight_classic} with ddhcpd. The servers exchange "
+        f"{_median(ours, 'bytes')} bytes a second, against ddhcpd's {_median(classic, 'bytes')}. While nothing "
+        f"changes, {nodes} nodes send {_median(select(idle, 'life-cycle', RECIPE), 'packets')} *life cycle packets* "
+        f"a second, against {_median(select(idle, 'life-cycle', CLASSIC), 'packets')}."
+    )
 
 
-def _air_row(results: Results) -> list[str]:
-    nodes = max((each.run.nodes for each in select(results, "day") if each.run.nodes <= MAX_DISKLESS_NODES), default=0)
-
-    def air(contender: Contender) -> str:
-        scenarios = ("day",) if contender == CLASSIC else ("day", "aged-day")
-        runs = (select(results, scenario, contender, nodes=nodes) for scenario in scenarios)
-        return " / ".join(_median(values(each, "air bytes")) for each in runs)
-
-    title = f"bytes a second on the air on an ordinary day, {nodes} nodes, new / aged"
-    return [title, *map(air, COMPARED), "not counted"]
-
-
-def _median(figures: Sequence[float]) -> str:
+def _median(runs: Results, figure: str) -> str:
+    figures = values(runs, figure)
     return number(median(figures)) if figures else "not measured"
