@@ -18,15 +18,14 @@ import alert_rules
 import api_paths
 import authority_states
 import block_states
+import option_lists
 
-from ddhcp.core.policy import OWN_OPTIONS6
 from ddhcp.ctl.main import build_parser as ctl_parser
 from ddhcp.daemon.cli import build_parser
-from ddhcp.daemon.health.findings import CHECK_FINDINGS, STATUS_FINDINGS, FindingType
+from ddhcp.daemon.health.findings import CHECK_FINDINGS, FAILING, STATUS_FINDINGS, FindingType
 from ddhcp.daemon.http.metric_catalogue import GROUPS, MetricType
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS, LogEvent
-from ddhcp.dhcp6 import options as options6
-from ddhcp.settings.render import abbreviate, example, option_table, reference
+from ddhcp.settings.render import example, reference
 
 _EVENTS_HEAD = (
     "# Log events\n\n"
@@ -88,11 +87,15 @@ def _event_row(event: LogEvent, usual: Mapping[str, str]) -> str:
 
 def finding_table(findings: Iterable[FindingType]) -> str:
     """Generate a table of findings for docs/reference/findings.md."""
-    rows = ["| name | severity | impact | cause | remedy |", "| --- | --- | --- | --- | --- |"]
+    rows = ["| name | impact | cause | remedy |", "| --- | --- | --- | --- |"]
     for each in findings:
         name = f"[`{each.name}`](../{each.page})" if each.page else f"`{each.name}`"
-        severity = f"{each.level}; failing if {each.failing_if}" if each.failing_if else each.level
-        rows.append(f"| {name} | {severity} | {each.impact} | {each.cause} | {each.remedy} |")
+        cause = each.cause
+        if each.failing_if:
+            cause += f" **Failing** if {each.failing_if}."
+        elif each.level == FAILING:
+            cause += " **Failing.**"
+        rows.append(f"| {name} | {each.impact} | {cause} | {each.remedy} |")
     return "\n".join(rows) + "\n"
 
 
@@ -102,16 +105,6 @@ def metric_table(metrics: Iterable[MetricType]) -> str:
     for each in metrics:
         labels = ("le",) if each.kind == "histogram" else each.labels
         rows.append(f"| `{each.name}` | {', '.join(f'`{label}`' for label in labels)} | {each.meaning} |")
-    return "\n".join(rows) + "\n"
-
-
-def option_table6() -> str:
-    """Generate the table of DHCPv6 option names for docs/reference/options.md."""
-    rows = ["| code | names | value |", "| --- | --- | --- |"]
-    for code, info in options6.OPTIONS.items():
-        if code not in OWN_OPTIONS6:
-            names = ", ".join(f"`{name}`" for name in (info.name, *info.aliases))
-            rows.append(f"| {code} | {names} | {abbreviate(info.kind.value)} |")
     return "\n".join(rows) + "\n"
 
 
@@ -174,7 +167,7 @@ def documents() -> dict[Path, str]:
         commands: replace_generated(commands, command_table()),
         findings: replace_generated(findings, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS)),
         metrics: replace_generated(metrics, *map(metric_table, GROUPS)),
-        options: replace_generated(options, option_table(), option_table6()),
+        options: replace_generated(options, option_lists.ipv4(), option_lists.ipv6()),
     }
 
 

@@ -13,9 +13,8 @@ from typing import Any
 
 from ..console.wrapping import wrap
 from ..core.clients.subnets.network_options import DEFAULT
-from ..core.policy import OWN_OPTIONS
 from ..core.views import NetworkView
-from ..dhcp import OPTIONS, option_aliases, option_name
+from ..dhcp import OPTIONS, option_name
 from . import dhcp
 from .addresses6 import PrefixPool
 from .labels import LABELS
@@ -136,16 +135,6 @@ def reference() -> str:
     parts.append(f"### Common keys\n\nReservations, classes and subnets also take these keys of `[dhcp]`: {overrides}.")
     parts.append(_reference_table(common))
     return "\n\n".join(parts) + "\n"
-
-
-def option_table() -> str:
-    """Generate the table of option names for docs/reference/options.md."""
-    rows = ["| code | names | value |", "| --- | --- | --- |"]
-    for code, info in OPTIONS.items():
-        if code not in OWN_OPTIONS:
-            names = ", ".join(f"`{name}`" for name in (info.name, *option_aliases(code)))
-            rows.append(f"| {code} | {names} | {abbreviate(info.kind.value)} |")
-    return "\n".join(rows) + "\n"
 
 
 def _reference_table(settings: Iterable[Setting[object]], entries: Entries | None = None) -> str:

@@ -2,7 +2,7 @@
 
 The loader, the command line and the reference manual are all driven by these definitions. The positional arguments of a
 ``Setting`` are its key, type, default, help text, and the wording of its default. ``dhcp.py``, ``names.py`` and
-``failover.py`` define further groups. See "Add a setting" in docs/development/index.md.
+``failover.py`` define further groups. See "Add a setting" in CONTRIBUTING.md.
 
 The *swarm* is the set of servers that share the addresses. Each *claims* the *blocks* of addresses that it leases from.
 """
