@@ -400,7 +400,7 @@ def test_a_spreadsheet_is_imported_and_exported(pair, page, tmp_path):
 def test_a_subnet_gets_a_range_and_any_option(pair, page):
     earlier = pair.lease()
     pair.wait_for(f"devices/{earlier.id}", "'leased'")
-    page.get_by_role("link", name=LAN).click()
+    page.get_by_role("link", name=LAN, exact=True).click()
     review(page, "Edit subnet", {"options": {"ntp-server": "soon"}})
     expect(page.get_by_label("Value of ntp-server in options")).to_have_attribute("aria-invalid", "true")
     options = {"ntp-server": "", "ntp-servers": "192.168.1.5", "dns-servers": "9.9.9.9, 1.1.1.1"}
@@ -482,7 +482,7 @@ def test_network_boot_follows_the_order_of_the_classes(pair, page):
     go(page, "settings")
     change(page, "Edit settings", {"dhcp.next-server": "192.168.1.5", "dhcp.boot-file": "undionly.kpxe"})
     page.get_by_role("link", name="Classes").click()
-    architectures = "PXEClient:Arch:00007, PXEClient:Arch:00009"
+    architectures = '["PXEClient:Arch:00007", "PXEClient:Arch:00009"]'
     change(page, "Add class", {"name": "uefi", "vendor-class": architectures, "boot-file": "ipxe.efi"})
     change(page, "Add class", {"name": "ipxe", "user-class": "iPXE", "boot-file": "menu.ipxe"})
     change(page, "Add class", {"name": "cameras", "sends": {"hostname": "cam-*"}, "options": {"routers": '""'}})

@@ -146,6 +146,12 @@ def test_text_is_stored_reviewed_and_shown_as_it_was_typed(cluster, values, stor
     assert typed in [field["after"] for field in answer["changes"][0]["fields"]]
 
 
+@pytest.mark.parametrize(("text", "is_warned"), [("a, b", True), ('["a", "b"]', False), ("a", False)])
+def test_a_matched_text_that_may_be_meant_as_a_list_is_warned_of(cluster, text, is_warned):
+    answer = cluster.run(0, "set-entry", form="class", values={"name": "x", "vendor-class": text}, dry_run=True)
+    assert ("is one text" in str(answer["warnings"])) is is_warned
+
+
 def test_a_renamed_class_frees_its_name(cluster):
     cluster.run(0, "set-entry", form="class", values={"name": "room #2", "user-class": "a"})
     cluster.run(0, "set-entry", form="class", key="class room #2", values={"name": "room"})

@@ -25,6 +25,7 @@ from ..config_commands import ConfigCommands
 from . import edits
 from .fields import GLOBAL
 from .naming import name_fields
+from .text import comma_warnings
 
 if TYPE_CHECKING:
     from ....control_protocol import replies
@@ -108,7 +109,8 @@ def set_entry(
         remembered = labels.remember(shared, mac, device_name) if mac and device_name else {}
         return {**remembered, **changes, **labels.give(shared, dict.fromkeys(macs, ""))}
 
-    return config.change(make, arguments, counts_clients=True).map_error(_about_field)
+    changed = config.change(make, arguments, counts_clients=True).map_error(_about_field)
+    return changed.map(lambda answer: {**answer, "warnings": [*answer["warnings"], *comma_warnings(texts)]})
 
 
 def _about_field(error: Exception) -> Exception:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from ....settings import Setting, dhcp
@@ -33,6 +34,14 @@ def field_text_of(name: str, value: object) -> str:
 def is_matched_text(name: str) -> bool:
     """Return whether a field holds text that clients send, in which a comma is usual."""
     return name in _MATCHED_TEXTS or name.startswith(f"{dhcp.CLASS_SENDS.name}.")
+
+
+def comma_warnings(texts: Mapping[str, object]) -> Iterator[str]:
+    """Warn of each matched text that may be meant as a list, since other fields are split at commas."""
+    for name in _MATCHED_TEXTS:
+        text = str(texts.get(name, "")).strip()
+        if "," in text and not text.startswith(_TOML_STARTS):
+            yield f'{name} is one text, with its comma; to match several, write `["a", "b"]`'
 
 
 def text_of(value: object) -> str:
