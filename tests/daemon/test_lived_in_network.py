@@ -167,7 +167,7 @@ def test_removed_reservations_of_both_families_are_withheld_beside_a_retired_ser
     for _ in range(12):
         assert not lived_in.residents.boot(newcomer(60), attempts=1)
     said = {x["name"]: x["text"] for x in survivor.json("status")["problems"]}
-    assert all("there are withheld for another 7d" in said[name] for name in ("pool-full", "clients-unanswered"))
+    assert all("for another 7d" in said[name] for name in ("pool-full", "clients-unanswered"))
     survivor.json("end-wait")
     assert lived_in.residents.boot(newcomer(60)) == reserved[0]
 

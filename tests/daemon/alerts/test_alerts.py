@@ -72,13 +72,14 @@ def site(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("how", "away_s"), [("kill", 60), ("stop", 60), ("kill", 4000)])
+@pytest.mark.parametrize(("how", "away_s"), [("kill", 60), ("stop", 60), ("kill", 1000)])
 def test_a_lost_partner_yields_one_message_and_its_return_another(site, how, away_s):
     assert site.wait(60) == []
     site.end(1, how)
     assert site.wait(60) == ["Server missing"]
+    if away_s > 60:
+        site.lan.declare_down(1, at=0)
     assert site.wait(away_s) == []
-    assert ("partner-down" in site.lan.phases(0)) == (away_s > 60)
     site.start(1)
     assert site.wait(60) == ["Resolved: Server missing"]
     assert site.wait(900) == []

@@ -392,6 +392,17 @@ def test_a_survivor_warns_when_half_of_its_share_is_gone_and_is_full_when_all_is
     assert shortage(lan) == {}
 
 
+def test_a_shortage_outlasts_the_partners_retirement_until_the_wait_ends():
+    lan = site(2)
+    lan.kill(1)
+    lan.arrive(Host(lan, 0).status()["addresses"]["available"] - 1)
+    lan.retire(1, at=0)
+    assert "are withheld for another 10m" in shortage(lan)["pool-nearly-full"]["text"]
+    Host(lan, 0).ask("end-wait")
+    lan.run_for(10)
+    assert shortage(lan) == {}
+
+
 def test_a_server_that_is_cut_off_from_its_partner_is_told_to_repair_the_link():
     lan = site(2)
     lan.partition(splits_lan=False)

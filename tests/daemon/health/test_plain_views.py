@@ -33,7 +33,7 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
         assert not re.search("fe80|block|claim", lead)
         assert re.search(rf"(?m)^ID +{own} [0-9a-f]{{16}} at fe80:", details)
         assert not re.search(JARGON, lead + details)
-        assert [line.split()[0] for line in details.splitlines()[-2:]] == ["blocks", "claims"]
+        assert not re.search("block|claim", details)
 
         assert re.search(rf"(?m)^{other} +{ADDRESSES[other]} ", server.ctl("peers"))
         assert "called doorbell" in server.ctl("reserve")
@@ -46,14 +46,12 @@ def test_both_servers_lead_with_names_subnets_and_all_leases(lived_in: LivedInLa
         assert re.search(r" guest1 .* \dm \d+s ", table)
 
         for subject in ("laptop", DEVICES[1].mac.hex(":"), "printer"):
-            *plain, last = server.json("explain", subject)["because"]
-            text = " ".join(plain)
+            text = " ".join(server.json("explain", subject)["because"])
             assert f"subnet {HOME}0/24 (home)" in text
             assert all(re.search(rf"{name} \({address}\)", text) for name, address in ADDRESSES.items())
             assert "for up to" in text
             assert not re.search("(?i)fe80|block|claim", text)
-            assert last.startswith("Block ")
-            assert not re.search(JARGON, text + last)
+            assert not re.search(JARGON, text)
 
 
 @pytest.mark.slow

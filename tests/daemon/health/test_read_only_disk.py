@@ -14,7 +14,7 @@ from support.lived_in.network import newcomer
 from support.lived_in.virtual import lived_in  # noqa: F401
 
 BLAME = re.compile(
-    r"peer-down|retire|the (server )?link|firewall|cable|No contact|Bring back|take part|start it", re.IGNORECASE
+    r"peer-down|\bretire|the (server )?link|firewall|cable|No contact|Bring back|take part|start it", re.IGNORECASE
 )
 
 

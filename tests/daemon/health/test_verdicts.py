@@ -309,17 +309,18 @@ def test_each_subnet_has_the_time_of_its_own_wait(site):
 
 
 @pytest.mark.slow
-def test_a_dead_partners_addresses_come_at_the_named_time_without_a_command(site):
+def test_a_dead_partners_addresses_come_only_after_the_command_and_at_the_named_time(site):
     lan = site.lan
     lan.kill(1)
     site.wait(100)
     site.fill(GUESTS)
     status = lan.servers[0].ask("status")
-    wait_s = wait_in(status, GUESTS)
-    assert wait_s is not None
-    text = status["attention"][0]["text"]
-    assert "cannot be used for up to 14d" in text
-    assert "takes them over within 10m" in text
+    assert wait_in(status, GUESTS) is None
+    texts = {each["name"]: each["text"] for each in status["attention"]}
+    assert f"0 addresses are left for new devices in {GUESTS}0/24" in texts["peer-missing"]
+    assert "free addresses over within 10m" in texts["peer-missing"]
+    lan.servers[0].ask("peer-down", node="cellar")
+    wait_s = wait_in(lan.servers[0].ask("status"), GUESTS)
     site.keep_leases_until(lan.now + wait_s - 20, "guest0", "guest1", "guest2")
     assert not site.is_offered(GUESTS)
     site.wait(5)
@@ -328,7 +329,7 @@ def test_a_dead_partners_addresses_come_at_the_named_time_without_a_command(site
 
 @pytest.mark.slow
 @pytest.mark.first_case_in_ci
-@pytest.mark.parametrize("timer", [{}, {"peer_down_after_s": 400}])
+@pytest.mark.parametrize("timer", [{"peer_down_after_s": 1900}, {"peer_down_after_s": 400}])
 @pytest.mark.parametrize("past", ["crash", "stop", "crash during a stop"])
 def test_a_survivor_without_addresses_names_the_time_of_the_takeover(past, timer):
     lan = VirtualLan(pool=Pool(0x0A000080, 27, 8), lease_time_s=900, **timer)
@@ -621,7 +622,7 @@ def test_a_full_pool_names_the_missing_partner_whose_expired_leases_are_not_reus
     lan.run_for(2 * lan.nodes[0].config.lease_time_s)
     assert not lan.arrive(1)
     texts = {each["name"]: each["text"] for each in Host(lan, 0).status()["problems"]}
-    assert "Expired leases that are shared with fe80::2 are reused only after" in texts["pool-full"]
+    assert "withheld), so new clients there get none. Repair the server link to fe80::2" in texts["pool-full"]
     lan.partition(False)
     lan.run_for(2 * lan.nodes[0].config.heartbeat_s)
     assert lan.arrive(1)

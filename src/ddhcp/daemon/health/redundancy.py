@@ -125,15 +125,18 @@ def _absent_partners(view: RedundancyView) -> list[ReplicaPeerView]:
 
 
 def lives_on_own_share(node: Node, view: RedundancyView) -> bool:
-    """Return whether a partner is missing, and no start, disk fault or wait withholds this server's own addresses."""
-    if not _absent_partners(view) or view.unconfirmed_s or view.recovering_s:
+    """Return whether a lost partner's addresses are withheld, and no start, fault or wait withholds the others."""
+    awaits_takeover = bool(view.waits) and not view.is_mesh_node  # also of a retired partner
+    if not (_absent_partners(view) or awaits_takeover) or view.unconfirmed_s or view.recovering_s:
         return False
     return not (node.inspect.is_muted or node.inspect.totals().is_learning)
 
 
-def how_to_get_withheld(view: RedundancyView) -> tuple[str, list[Remedy]]:
-    """Say how a survivor gets the free addresses of its missing partners, and return the commands for that."""
+def how_to_get_withheld(view: RedundancyView) -> tuple[str, list[Remedy]] | None:
+    """Say how to get the free addresses of the missing partners, and by which commands; None if none is missing."""
     absent = _absent_partners(view)
+    if not absent:
+        return None
     text = f"Bring {labels(absent)} back"
     if any(peer.is_running for peer in absent):
         return f"Repair the server link to {labels(absent)}", []

@@ -154,8 +154,8 @@ def _cure(node: Node, stocks: Sequence[_Stock], redundancy: RedundancyView) -> t
     """Return the networks of a shortage, what helps, and the commands that this text names."""
     rooms = [each.room for each in stocks]
     networks = networks_of(node, rooms)
-    if any(each.withheld for each in stocks):
-        return networks, *how_to_get_withheld(redundancy)
+    if any(each.withheld for each in stocks) and (cure := how_to_get_withheld(redundancy)):
+        return networks, *cure
     return networks, shortage_remedy(node, rooms, redundancy), []
 
 
