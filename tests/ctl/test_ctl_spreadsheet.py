@@ -149,6 +149,15 @@ def test_a_mac_address_without_letters_is_no_time(text: str) -> None:
     assert host["mac"] == "20:26:12:04:09:00"
 
 
+def test_the_column_of_mac_addresses_is_no_other_field() -> None:
+    (host,) = read_reservations(f"Address (MAC),Name\n{MAC},nas".encode(), "f.csv").hosts
+    assert (host["mac"], host["address"]) == (MAC, "")
+
+
+def test_a_numbered_row_is_no_comment() -> None:
+    assert len(read_reservations(f"No,mac\n#12,{MAC}".encode(), "f.csv").hosts) == 1
+
+
 def test_a_heading_makes_any_word_a_name() -> None:
     (host,) = read_reservations(f"mac,name\n{MAC},3d".encode(), "f.csv").hosts
     assert host["name"] == "3d"
