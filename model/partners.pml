@@ -19,21 +19,20 @@
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define OLD_LEASES_WAIT 1       /* beside a stopped partner, a lease from before the stop ends only by agreement */
 #define BELIEF_NEEDS_DOWN 2     /* a server believes a client only once the partner is declared down */
-#define HEARING_ENDS_BELIEF 3   /* and not while it hears that partner */
-#define VERDICT_ENDS_PRIVACY 4  /* a partner whose beacons show such a declaration may have believed any client */
-#define SENDING_ENDS_PRIVACY 5  /* a server ends a binding alone only if its record has never left */
-#define RESUMED_IS_NEW 6        /* a binding that has expired at both servers is resumed for the lead time */
-#define ABSENT_WAITS_LEASE 7    /* a server that was off waits a lease time for a takeover */
-#define FULL_AFTER_LEAD 8       /* unreplicated leases are short for a lead time after a declaration */
-#define BEACON_DEMOTES 9        /* a server allocates nothing while it hears that its partner serves without it */
-#define DEMOTED_RENEWS_OWN 10   /* such a server renews only the leases that it granted last; the others may be stale */
-#define BEACON_PROTECTS 11      /* a server that hears a partner which it has declared down waits anew */
-#define KNOWN_LEASE_TIME 12     /* no lease is longer than the lease time at the last synchronisation */
-#define RESERVED_NEEDS_PARTNER 13 /* any server binds a reserved address, once its partner knows that or has stopped */
-#define UNHEARD_YIELDS 14       /* a server prolongs nothing while a partner that does not hear it has declared it down */
-#define BEACON_ENDS_HANDOVER 15 /* a disk is lost without harm only if its server was not heard since its handover */
-#define FORGETFUL_YIELDS 16     /* a server that has lost its disk allocates nothing while it sees its partner serve */
-#define UNHEARD_REMEMBERS 17    /* an unheard server that was replaced waits a lease time after its partner's silence */
+#define VERDICT_ENDS_PRIVACY 3  /* a partner whose beacons show such a declaration may have believed any client */
+#define SENDING_ENDS_PRIVACY 4  /* a server ends a binding alone only if its record has never left */
+#define RESUMED_IS_NEW 5        /* a binding that has expired at both servers is resumed for the lead time */
+#define ABSENT_WAITS_LEASE 6    /* a server that was off waits a lease time for a takeover */
+#define FULL_AFTER_LEAD 7       /* unreplicated leases are short for a lead time after a declaration */
+#define BEACON_DEMOTES 8        /* a server allocates nothing while it hears that its partner serves without it */
+#define DEMOTED_RENEWS_OWN 9    /* such a server renews only the leases that it granted last; the others may be stale */
+#define BEACON_PROTECTS 10      /* a server that hears a partner which it has declared down waits anew */
+#define KNOWN_LEASE_TIME 11     /* no lease is longer than the lease time at the last synchronisation */
+#define RESERVED_NEEDS_PARTNER 12 /* any server binds a reserved address, once its partner knows that or has stopped */
+#define UNHEARD_YIELDS 13       /* a server prolongs nothing while a partner that does not hear it has declared it down */
+#define BEACON_ENDS_HANDOVER 14 /* a disk is lost without harm only if its server was not heard since its handover */
+#define FORGETFUL_YIELDS 15     /* a server that has lost its disk allocates nothing while it sees its partner serve */
+#define UNHEARD_REMEMBERS 16    /* an unheard server that was replaced waits a lease time after its partner's silence */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule
 #endif
@@ -109,7 +108,7 @@ byte k, top;
 #define is_demoted (RULE(BEACON_DEMOTES) && hears && is_outranked(i))
 #define is_unlimited (own.partner_stopped || own.partner_down && NEEDS(FULL_AFTER_LEAD, !own.takeover_in))
 #define is_own_grant (holder == own.client && granter == i)
-#define believes (NEEDS(BELIEF_NEEDS_DOWN, own.partner_down) && NEEDS(HEARING_ENDS_BELIEF, !hears))
+#define believes (NEEDS(BELIEF_NEEDS_DOWN, own.partner_down) && !hears)
 #define ends_alone (own.partner_down && (own.is_late || !own.ending_in || own.has_expired && !own.takeover_in) \
     || own.is_private && own.allocator == i \
     || own.partner_stopped && !RULE(OLD_LEASES_WAIT))
