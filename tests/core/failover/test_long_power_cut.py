@@ -8,6 +8,7 @@ import pytest
 
 from ddhcp.core.authority.partners import AFTER_DECLARATION
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S
+from ddhcp.core.events import ClockStoodStill
 from ddhcp.core.policy import Conflicts, Network, Policy, Probe, Subnet
 from ddhcp.core.state.lease import LeaseState
 from ddhcp.dhcp import constants as c
@@ -39,6 +40,15 @@ def test_known_devices_get_their_addresses_within_15_seconds_and_keep_them(first
     lan.start(1 - first)
     assert lan.renew(clients, at=1 - first) == {LEASE_S}
     assert len(lan.arrive(10)) == 10
+
+
+def test_a_lease_is_renewed_after_the_clock_was_set():
+    lan, clients = in_a_power_cut()
+    lan.start(0)
+    assert lan.boot(clients[0])
+    lan.feed(0, ClockStoodStill(NIGHT_S))
+    lan.run_for(12)
+    assert lan.renew(clients[:1]) != {0}
 
 
 def test_an_address_that_another_device_uses_is_not_given_back():

@@ -102,7 +102,9 @@ def _start_behind(stage: Stage, host: DdhcpHost) -> None:
     off_s = stage.now - stage.off_since[host.number]
     host.set_clock_behind(off_s)
     stage.start(host)
-    stage.engine.after(CLOCK_SET_AFTER_S, host.step_wall_clock, off_s)
+    stage.connectivity_changed()
+    stage.run_for(CLOCK_SET_AFTER_S)
+    host.step_wall_clock(off_s)
 
 
 def _replace_disk(stage: Stage, host: DdhcpHost, disk: Disk) -> None:
