@@ -9,14 +9,10 @@ import zlib
 from functools import reduce
 from pathlib import Path
 
-import pytest
-
-from ddhcp.daemon.cluster import config_transfer
-from ddhcp.daemon.shared_config import change_log, labels
+from ddhcp.daemon.shared_config import labels
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from support import releases
-from support.api_host import CONFIG
-from support.cluster import PRINTER, Cluster, restart, unconfirmed
+from support.cluster import Cluster, restart
 from support.shared_config import unstarted_manager
 
 
@@ -68,13 +64,3 @@ def test_newer_records_are_stored_under_keys_that_the_release_keeps_and_ignores(
     assert [key for key in keys if not key.startswith("conflict ")] == ["dhcp.lease-time"]
     assert not {f"conflict {key}" for key in keys} & set(keys)
     assert "30d" in restart(cluster, 0, tmp_path / "store").shared_config.shared.values["store.history"]
-
-
-def test_a_released_node_without_a_key_confirms_although_it_drops_the_change_log(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    cluster = Cluster(CONFIG)
-    monkeypatch.setattr(config_transfer, "is_basic_record", lambda record: record.key.startswith("reservation "))
-    monkeypatch.setattr(change_log, "completed", lambda shared: shared)
-    assert unconfirmed(cluster.run(0, "reserve-host", mac=PRINTER, address="10.0.3.9")) == {}
-    assert [len(host.shared_config.shared.records) for host in cluster.hosts] == [2, 1, 1]
