@@ -101,6 +101,7 @@ NOT_RUN = {
     f"git reset --keep {releases.COMMITS[releases.LATEST]}": WHEEL,
     "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force '.[http,notify]'": WHEEL,
     "ddhcpctl retire attic": WHEEL,
+    "ddhcpctl peer-down": "it needs a dead partner; tests/netns/test_outages.py runs it",
     "systemctl disable --now ddhcp@lan": WHEEL,
     "ddhcp-install --remove": WHEEL,
     "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx uninstall ddhcp": WHEEL,

@@ -1,0 +1,1 @@
+python -m bench.history_cost --periods 2000
