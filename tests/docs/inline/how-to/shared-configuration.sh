@@ -7,3 +7,4 @@ ddhcpctl config rollback
 lease eth0 | grep "^dns='192.168.1.53'"
 ddhcpctl key generate
 ssh NODE ddhcpctl key import < /etc/ddhcp/swarm.key
+ddhcpctl config set peer-down-after=never
