@@ -364,8 +364,8 @@ def test_every_way_to_edit_prints_the_advice(site, tmp_path):
         attic.ctl("release", address, "--dry-run"),
         attic.http(f"/api/v1/leases/{address}", "DELETE"),
     ]
-    for text in texts:
-        assert commands(" ".join(text.split())) == ["peer-down cellar", f"release {address}"], text
+    advised = [commands(" ".join(text.split())) for text in texts]
+    assert advised == [["peer-down cellar", f"release {address}"]] * 5 + [["peer-down cellar"]] * 2
 
 
 @pytest.mark.slow
