@@ -23,8 +23,8 @@ def test_an_empty_capture_is_summarised() -> None:
 
 def test_the_formula_at_the_defaults() -> None:
     """Claims are refreshed every 131 s, less 15 % jitter; spare blocks in a crowded pool three times per timeout."""
-    assert 1 / predicted_per_s(60, 300, 1) == pytest.approx(131.67 * 0.85, rel=1e-3)
-    assert 1 / predicted_per_s(60, 300, 1, crowded=True) == pytest.approx(55 / 3 * 0.85, rel=1e-3)
+    assert 1 / predicted_per_s(60, 300, 1) == pytest.approx(131.67 * 0.95, rel=1e-3)
+    assert 1 / predicted_per_s(60, 300, 1, crowded=True) == pytest.approx(55 / 3 * 0.95, rel=1e-3)
     assert 1 / classic_per_s(60, 1) == pytest.approx(16.0)
 
 

@@ -31,7 +31,7 @@ Each of these questions has one owner:
 * whether a client is denied, for people: ``inspection/clients.py``, which asks the rules that serve it
 * which server has served a client: ``Inspection.server_of``
 * how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
-* how long an expired binding waits for its client: ``bindings/regulars.py``
+* how long an expired binding waits for its client: ``bindings/late_ends.py``
 * whether a grant came after a release: ``bindings/grant_order.py``
 * what a lost server may have granted: ``authority/losses.py``, in the ledger
 * how long a wait lasts: ``FailoverTimes.wait_ends_at``; ``authority/waits.py`` says which addresses

@@ -22,12 +22,12 @@ from .bindings.ended_reservations import EndedReservations
 from .bindings.expiry_agreement import ExpiryAgreement
 from .bindings.grant_order import GrantOrder
 from .bindings.granting import Granting
+from .bindings.late_ends import LateEnds
 from .bindings.lead_time import AckGate
 from .bindings.lease_time import LeaseTimes
 from .bindings.node_addresses import NodeAddresses
 from .bindings.record_merge import RecordMerger
 from .bindings.record_publisher import Publisher
-from .bindings.regulars import Regulars
 from .bindings.restore import Restorer
 from .bindings.termination import Termination
 from .bindings.unclaimed_blocks import UnclaimedBlocks
@@ -171,7 +171,7 @@ class Components(State):
         )
         claims: Claims = EtcdClaims(self) if config.has_registry else MulticastClaims(self, arbitration)
         self.claims = claims
-        announcer = self.announcer = Announcer(self, discovery, claims)
+        announcer = self.announcer = Announcer(self, discovery, self.usage, claims)
         claimer = self.claimer = BlockClaimer(self, standing, waits, learning, placement, arbitration, claims)
         orphans = self.orphans = Orphans(self, placement, claimer)
         relayed = self.relayed = RelayedClaims(self, learning, sync, claims, arbitration, announcer, orphans)
@@ -195,8 +195,8 @@ class Components(State):
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
         order = GrantOrder(self)
-        regulars = Regulars(self, self.usage)
-        agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher, regulars)
+        late_ends = self._late_ends = LateEnds(self, self.usage)
+        agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher, late_ends)
         merger = RecordMerger(self, order, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
         lease_times = self.lease_times = LeaseTimes(self, partners, authority, self.usage, claims, announcer)
@@ -214,7 +214,7 @@ class Components(State):
         # failover: takeover and address balancing
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels, lease_times)
         takeover = AddressTakeover(self, partners, waits, publisher)
-        balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover, regulars)
+        balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover, late_ends)
         halves = self._halves = PrefixHalves(self, partners, waits, arbitration, unclaimed, publisher)
         self.supervisor = Supervisor(
             self,
@@ -397,6 +397,7 @@ class Components(State):
 
         The addresses of a new block count as free only after the block's review.
         """
+        self._late_ends.review_mesh(now)
         self.claimer.ensure_supply(now)
         self.served_links.ensure_supply(now)
         if self.dhcp6 is not None:

@@ -33,7 +33,7 @@ class Claim:
 
     index: BlockIndex
     timeout_s: int
-    reserved: int = 0  # an unused byte on the wire
+    reserved: int = 0  # unused by ddhcpd; if not 0, one more than the addresses in use in all of the sender's blocks
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path

@@ -92,7 +92,7 @@ def test_the_handshake_recovers_from_packet_loss() -> None:
 def test_a_replayed_message_is_dropped() -> None:
     swarm = swarm_of(STRICT, STRICT)
     log = record_sent(swarm, 0)
-    swarm.run_for(60)
+    swarm.run_for(130)
     assert log
     for _, event in log:
         assert swarm.feed(1, event) == []
@@ -104,7 +104,7 @@ def test_a_replay_is_rejected_after_the_receiver_restarts() -> None:
     swarm = swarm_of(STRICT, STRICT)
     log = record_sent(swarm, 0)
     block = own_block(swarm, 0)
-    swarm.run_for(60)
+    swarm.run_for(130)
     claims = [event for _, event in log]
     assert claims
     swarm.feed(0, e.Stop())
@@ -119,7 +119,7 @@ def test_a_replay_is_rejected_after_the_receiver_restarts() -> None:
 def test_a_replay_from_the_senders_current_epoch_is_rejected_after_a_restart() -> None:
     swarm = swarm_of(STRICT, STRICT)
     log = record_sent(swarm, 0)
-    swarm.run_for(60)
+    swarm.run_for(130)
     old = [event for at, event in log if at < swarm.now - 5]
     assert old
     begin(swarm, 1, STRICT)
@@ -135,7 +135,7 @@ def test_a_replay_from_the_senders_current_epoch_is_rejected_after_a_restart() -
 def test_a_reflected_message_is_rejected() -> None:
     swarm = swarm_of(STRICT, STRICT)
     log = record_sent(swarm, 0)
-    swarm.run_for(60)
+    swarm.run_for(130)
     reflected = e.SwarmReceived(log[-1][1].data, swarm.addresses[1], True)
     assert swarm.feed(0, reflected) == []
     assert swarm.nodes[0].statistics()["swarm.drop.bad-seal"] == 1

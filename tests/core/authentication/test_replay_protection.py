@@ -53,7 +53,7 @@ def test_a_delayed_message_from_a_running_sender_is_rejected() -> None:
     log = record_sent(swarm, 0)
     whole = swarm.cut
     swarm.cut = lambda source, destination: (source, destination) == (0, 1)
-    swarm.run_for(90)
+    swarm.run_for(200)
     swarm.cut = whole
     assert log
     before = heard_at(swarm)

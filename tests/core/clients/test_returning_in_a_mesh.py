@@ -8,6 +8,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
+from ddhcp.core.bindings.late_ends import MESH_PERIOD_S
 from ddhcp.core.policy import AddressRange, Policy
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import decode, read_extension
@@ -15,7 +16,7 @@ from ddhcp.swarm.sync import Sync
 from support.virtual_lan import VirtualLan
 
 PREFIX = 0x0A000000
-ABSENCE_S = 1200  # the lease ends, and an unused block is released
+ABSENCE_S = 1200 + MESH_PERIOD_S  # the lease ends, and an unused block is released
 
 
 class Mesh(VirtualLan):
@@ -230,7 +231,7 @@ def test_the_nodes_divide_the_room_for_absent_devices():
     assert 1 < mesh.blocks()[0] <= 4  # a quarter of the 64 blocks, for four nodes
 
 
-class CountsComparisons(Mesh):
+class CountsComparisons(VirtualLan):
     comparisons = 0
 
     def _perform(self, number, effect):
@@ -239,8 +240,8 @@ class CountsComparisons(Mesh):
         super()._perform(number, effect)
 
 
-def test_a_block_with_a_running_lease_is_compared_every_hour():
-    mesh = CountsComparisons(2)
+def test_partners_compare_a_block_with_a_running_lease_every_hour():
+    mesh = CountsComparisons(2, lease_time_s=300)
     clients = mesh.arrive(1, at=0)
     mesh.keep_renewing(clients, 600, at=0)
     for _ in range(2):

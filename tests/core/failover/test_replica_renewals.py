@@ -280,7 +280,8 @@ def test_a_kept_address_is_handed_over_on_stop() -> None:
     swarm.feed(0, e.Stop())
     swarm.run_for(10)
     states = [known.state for node in swarm.nodes[1:] for known in node.leases() if known.address == address]
-    assert states == ["kept"]
+    assert states == ["expired"]
+    assert all(node._components.leases.binding(address) for node in swarm.nodes[1:])
 
 
 def test_a_node_without_the_lease_forwards_the_renewal_to_a_replica() -> None:

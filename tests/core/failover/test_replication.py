@@ -86,7 +86,7 @@ def test_renewals_share_a_message() -> None:
         swarm.client_sends(0, message(c.REQUEST, client, 50, ciaddr=address))
         swarm.run_for(1)
     renewed_at = swarm.now
-    swarm.run_for(0.4 * LEASE_S)
+    swarm.run_for(0.8 * (LEASE_S - 100))
     assert sent_kinds(swarm)["direct.send_sync"] - before == 2, "one segment for each replica"
     for node in swarm.nodes[1:]:
         assert min(row.expires_at for row in node.inspect.leases(0, 99, copies=True)[0]) > renewed_at + 0.9 * LEASE_S

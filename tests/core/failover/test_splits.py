@@ -4,7 +4,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.bindings.regulars import KEPT_FOR_S, REGULAR_AFTER_S
+from ddhcp.core.bindings.late_ends import KEPT_FOR_S, REGULAR_AFTER_S
 from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet
 from ddhcp.dhcp import constants as c
 from support.failover_steps import LEAD_S, either, notice

@@ -11,7 +11,7 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.membership.address_usage import FULL_REPORT_S, QUIET_GAP_S, RECOUNT_S
 from ddhcp.core.membership.discovery import FEW_PEERS
-from ddhcp.core.policy import AddressRange, Policy
+from ddhcp.core.policy import AddressRange, Network, Policy, Subnet
 from ddhcp.swarm import Hello, Subnets, UpdateClaim
 from ddhcp.swarm.sync import Sync
 from support.api_host import Host
@@ -88,7 +88,8 @@ def next_report_at(mesh, within_s=200):
 
 def reported_mesh(peers, **changes):
     """Return a mesh whose first node has a device, and the time at which that node has just reported it."""
-    mesh = VirtualMesh(peers + 1, replace(MESH, spare_leases=1, **changes))
+    two_scopes = Policy(subnets=(Subnet(Network(0x0A090000, 24)),))  # with one, the claims would carry the count
+    mesh = VirtualMesh(peers + 1, replace(MESH, spare_leases=1, policy=two_scopes, **changes))
     mesh.arrive(*[0] * 4, gap_s=0)  # these need a second block
     mesh.live(4)
     at = next_report_at(mesh)
@@ -118,12 +119,14 @@ def used(mesh, node):
 
 def test_in_a_roomy_pool_a_changed_count_waits_for_the_hourly_report_or_for_a_list_of_leases():
     mesh, _ = reported_mesh(FEW_PEERS + 1, lease_time_s=7200, replicas=0)
-    asker, asked = Host(mesh, 1).api.cluster, Host(mesh, 0).api.cluster
-    mesh.on_memo = lambda node, memo: node == 0 and asked.receive(memo, mesh.now)
+    clusters = [Host(mesh, node).api.cluster for node in range(len(mesh.nodes))]
+    mesh.on_memo = lambda node, memo: clusters[node].receive(memo, mesh.now)
     mesh.arrive(0, gap_s=4)
     mesh.run_for(FULL_REPORT_S / 2)
     assert [used(mesh, 1), used(mesh, 2)] == [4, 4]
-    asker.lease_query.refresh(mesh.now)
+    clusters[1].lease_query.refresh(mesh.now)
+    mesh.run_for(1)
+    clusters[1].lease_query.run(mesh.now)  # the requests beyond the first burst
     assert [used(mesh, 1), used(mesh, 2)] == [5, 4]
     mesh.run_for(FULL_REPORT_S / 2 + 200)
     assert used(mesh, 2) == 5

@@ -36,8 +36,8 @@ from ..state.lease import DECLINED, KEPT, LEASED, ROUNDING_S, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .grant_order import GrantOrder, Order
+from .late_ends import LateEnds
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
-from .regulars import Regulars
 
 
 class ExpiryAgreement(Component):
@@ -45,10 +45,10 @@ class ExpiryAgreement(Component):
 
     def __init__(
         self, state: State, partners: Partners, waits: Waits, order: GrantOrder, publisher: Publisher,
-        regulars: Regulars,
+        late_ends: LateEnds,
     ) -> None:  # fmt: skip
         super().__init__(state)
-        self._regulars = regulars
+        self._late_ends = late_ends
         self._waits = waits
         self._order = order
         self._partners = partners
@@ -97,8 +97,8 @@ class ExpiryAgreement(Component):
             return
         voters = self.voters(lease, replicas)
         wait_ends_at = self.due_at(lease, replicas)
-        if not ending.is_early and (kept_until := self._regulars.kept_until(lease, voters, now)) > now:
-            self._regulars.note_kept(lease)
+        if not ending.is_early and (kept_until := self._late_ends.kept_until(lease, voters, now)) > now:
+            self._late_ends.note_kept(lease)
             wait_ends_at = max(wait_ends_at, kept_until)
         if wait_ends_at > now:
             self._retry.set(replicas.index, min(wait_ends_at, self._retry.at(replicas.index)))

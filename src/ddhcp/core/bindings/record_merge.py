@@ -32,11 +32,12 @@ from .grant_order import (
     is_granted_after,
     was_granted_after_decline,
 )
-from .record_publisher import LATEST_RENEWAL_S, REAFFIRM, REASSIGN, Publisher
+from .record_publisher import MAX_MESH_DELAY_S, MESH_DELAY, REAFFIRM, REASSIGN, Publisher
 
 # Prefixes for the order of concurrent records. Both sort above a node's address, which stands for a free record.
 _BOUND: Final = b"\xff\0"
 _DECLINED: Final = b"\xff\1"
+RECENT_GRANT_S: Final = 120.0  # an older grant earns no slack, unless a mesh node may have held it back for longer
 
 
 def _ack_of(record: AddressRecord, now: float) -> tuple[float, int] | None:
@@ -330,7 +331,8 @@ class RecordMerger(Component):
         A restart extends a lease by the slack, and so does a stop of the sender's clock. If such an extension earned
         new slack, repeated restarts would keep the lease from expiring. So only a recent grant earns any.
         """
-        is_recent = record.granted_ago_ms / 1000 <= LATEST_RENEWAL_S + ROUNDING_S
+        held_back_s = min(MAX_MESH_DELAY_S, MESH_DELAY * record.term_s / 2) if self._sharing.is_mesh_node else 0.0
+        is_recent = record.granted_ago_ms / 1000 <= max(RECENT_GRANT_S, held_back_s) + ROUNDING_S
         return self._context.config.renewal_slack_s if is_recent and expires_by_senders_grant(record) else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:

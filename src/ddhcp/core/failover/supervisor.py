@@ -35,8 +35,8 @@ from .prefix_halves import PrefixHalves
 
 REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
 GATHER_S: Final = 0.2  # peers that appear together cause one review
-SYNCHRONISE_EVERY_S: Final = 3600.0  # members synchronise running leases this often, even without a cause
-IDLE_TURNS: Final = 24  # a block without any takes part once in so many times
+SYNCHRONISE_EVERY_S: Final = 3600.0  # partners synchronise running leases this often, even without a cause
+IDLE_TURNS: Final = 24  # any other block takes part once in so many times
 STOP_WITHIN_S: Final = 3.5  # a stopping node waits no longer for its replicas
 
 
@@ -153,11 +153,12 @@ class Supervisor(Component):
             self._synchronise_routinely()
 
     def _synchronise_routinely(self) -> None:
-        """Synchronise the blocks with running leases, and in turn a few of the others. Review all of them."""
+        """Synchronise the running leases with partners, and in turn a few other blocks. Review all blocks."""
         sets = self._replica_sets
         self._turn = (self._turn + 1) % IDLE_TURNS
         for replicas in sets.all():
-            is_due = self._leases.has_bindings(replicas.index) or replicas.index % IDLE_TURNS == self._turn
+            is_hourly = not self._sharing.is_mesh_node and self._leases.has_bindings(replicas.index)
+            is_due = is_hourly or replicas.index % IDLE_TURNS == self._turn
             if is_due and not any(peer.is_unreachable for peer in replicas.peers):
                 sets.compare(replicas)
             sets.to_review[replicas.index] = None

@@ -48,6 +48,11 @@ class AbsentClients:
         is_taken_over = self._leases.generation(address) >= TAKE_OVER
         return is_taken_over and self._sharing.is_mesh_node and self._has_room(address, now)
 
+    def has_room_in(self, scope: ScopeNumber, now: float) -> bool:
+        """Return whether this node keeps any address of a scope for absent clients."""
+        self.update_limits(now)
+        return self._leases.max_vacated_in(scope) > 0
+
     def _has_room(self, address: Address, now: float) -> bool:
         self.update_limits(now)
         return self._leases.max_vacated_at(address) > 0

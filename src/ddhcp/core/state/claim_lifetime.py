@@ -19,7 +19,7 @@ LOST_REFRESHES_TOLERATED: Final = 2  # consecutive refreshes that may be lost wi
 CLAIM_MARGIN_S: Final = 5.0  # between lease expiry and claim expiry, for transit, clock drift and rounding
 EMPTY_PERIODS = 10  # the longest claim of an empty block on a LAN, in block timeouts
 ABUNDANCE = 2  # free blocks are plentiful if at least one block in this many is free
-REFRESH_JITTER = 0.3  # refreshes come at 70-100 % of their interval, so that nodes do not synchronise
+REFRESH_JITTER = 0.1  # refreshes come at 90-100 % of their interval, so that nodes do not synchronise
 
 
 def full_timeout_s(context: Context) -> int:

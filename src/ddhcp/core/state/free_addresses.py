@@ -312,6 +312,10 @@ class FreeAddresses:
         """Return how many addresses this node keeps for absent clients in the scope of a stored address."""
         return self._subnet_at(address).max_vacated
 
+    def max_vacated_in(self, scope: ScopeNumber) -> int:
+        """Return how many addresses of a scope this node keeps for absent clients."""
+        return self._subnets[scope].max_vacated
+
     def last_vacated_at(self, index: BlockIndex) -> float:
         """Return when the last of a block's absent clients lost its lease; minus infinity without any."""
         return max([self._vacated_at(address) for address in self._blocks[index].vacated], default=-math.inf)

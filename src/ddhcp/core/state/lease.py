@@ -68,7 +68,7 @@ class Lease:
     ``granted_s``, ``held_until``: a renewal needs no write to the store if it is at most ``granted_s`` long and ends by
     ``held_until``. A ``held_until`` of 0 forces a write. For an offer, a ``granted_s`` above 0 limits the first lease.
     ``since``: when the binding began, None if unknown. ``has_returned``: its client has had the address before.
-    ``awaits_return``: it has expired, and is KEPT only because its client is a regular (``bindings/regulars.py``).
+    ``awaits_return``: it has expired, and is KEPT only because its end is put off (``bindings/late_ends.py``).
     ``renewed_at``: the last grant by any member. ``granted_at``: the last grant by this process.
     ``acked_s``: the length of that grant; 0 if the expiry has since been set in another way.
     ``last_ack_at``, ``last_ack_s``: the latest known ACK by any member, and its length or more; 0 if none is known.

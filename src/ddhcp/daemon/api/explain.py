@@ -15,7 +15,7 @@ from ...console.phrases import listed
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.bindings import lease_time
-from ...core.bindings.regulars import KEPT_FOR_S
+from ...core.bindings.late_ends import KEPT_FOR_S, MESH_PERIOD_S
 from ...core.inspection.clients import DENIALS
 from ...core.inspection.service import LEFT_TO_OTHERS
 from ...core.inspection.tables import Inspection
@@ -505,9 +505,10 @@ def describe_lease(inspect: Inspection, lease: StoredLease, address: str, who: s
                 "Its former client is preferred."
             )
         case "expired" if inspect.is_kept(lease.address):
+            longest_s = MESH_PERIOD_S if inspect.is_mesh_node else KEPT_FOR_S
             return (
                 f"The lease of {address} to {who} expired {duration(-left_s)} ago. The address is kept for that "
-                f"device for up to {duration(KEPT_FOR_S)} from then, unless free addresses run short."
+                f"device for up to {duration(longest_s)} from then, unless free addresses run short."
             )
         case "expired":
             return (

@@ -1,14 +1,19 @@
-"""Leave an expired binding to a device that is likely to return, so that either partner can serve it alone.
+"""Put off the end of an expired binding while its scope has room. Partners and meshes each have a reason.
 
-A free address has one allocator, while any member renews a binding. Example: an office's range is three quarters full
-by day, and empty at night. If the link between the servers broke at night, and all addresses were free, the larger
-building would have only half of them in the morning. So the bindings of *regulars* outlast their leases.
+Between partners, a free address has one allocator, while either renews a binding. Example: an office's range is three
+quarters full by day, and empty at night. If the link between the servers broke at night, and all addresses were free,
+the larger building would have only half of them in the morning. So the bindings of *regulars* outlast their leases.
+
+In a mesh, an end takes ten packets, and the freed address would only await its client (``state/absent_clients.py``).
+So a node ends its expired bindings together, and they share those packets.
 
 This only delays the proposal of an end (``expiry_agreement.py``), and so cannot cause a duplicate.
 """
 
 from __future__ import annotations
 
+import math
+import zlib
 from typing import Final
 
 from ...dhcp import keys
@@ -21,6 +26,7 @@ from ..state.lease import KEPT, Lease
 REGULAR_AFTER_S: Final = 4 * 3600  # a visitor stays for less
 KEPT_FOR_S: Final = 4 * 86400  # a long weekend
 FREE_ONE_IN: Final = 10  # with fewer free addresses than one in so many, no binding outlasts its lease
+MESH_PERIOD_S: Final = 1800  # a mesh node ends its expired bindings this often
 
 
 def _is_regular(lease: Lease) -> bool:
@@ -31,21 +37,26 @@ def _is_regular(lease: Lease) -> bool:
     return last_renewed_at >= lease.since + REGULAR_AFTER_S
 
 
-class Regulars(Component):
+class LateEnds(Component):
     """The one rule for how long an expired binding stays its client's."""
 
     def __init__(self, state: State, usage: AddressUsage) -> None:
         super().__init__(state)
         self._usage = usage
+        self._absent_clients = state.absent_clients
         self._blocks: dict[ScopeNumber, dict[BlockIndex, None]] = {}  # by scope: those in which an end was put off
 
     def kept_until(self, lease: Lease, voters: list[Peer], now: float) -> float:
         """Return when to end an expired binding. ``voters``: the other members that know it."""
-        return lease.expires_at + (KEPT_FOR_S if self._is_worth_keeping(lease, voters, now) else 0)
+        if not voters or not self._may_wait(lease, now):
+            return lease.expires_at
+        if self._sharing.is_mesh_node:
+            phase_s = zlib.crc32(self._context.address) % MESH_PERIOD_S  # so that nodes do not send in waves
+            return phase_s + MESH_PERIOD_S * math.ceil((lease.expires_at - phase_s) / MESH_PERIOD_S)
+        is_in_pair = any(peer.partner_address for peer in voters) and not self._sharing.is_shared
+        return lease.expires_at + (KEPT_FOR_S if is_in_pair and _is_regular(lease) else 0)
 
-    def _is_worth_keeping(self, lease: Lease, voters: list[Peer], now: float) -> bool:
-        if not any(peer.partner_address for peer in voters) or self._sharing.is_shared:
-            return False
+    def _may_wait(self, lease: Lease, now: float) -> bool:
         ending = lease.ending
         if lease.state is not KEPT or ending.is_released or ending.is_proposed or ending.has_agreed:
             return False
@@ -53,9 +64,11 @@ class Regulars(Component):
         scope = plan.scope_at(lease.address)
         if scope is None or not plan.is_dynamic(lease.address) or keys.is_former_host(lease.identity):
             return False
-        return _is_regular(lease) and self._has_room(scope, now)
+        return self._has_room(scope, now)
 
     def _has_room(self, scope: ScopeNumber, now: float) -> bool:
+        if self._sharing.is_mesh_node:
+            return self._absent_clients.has_room_in(scope, now)
         size, _, unleased = self._usage.count(scope, now)
         free = unleased - self._leases.kept_in_scope(scope) - self._leases.offered_in_scope(scope)
         return free * FREE_ONE_IN > size
@@ -68,6 +81,12 @@ class Regulars(Component):
             self._blocks.setdefault(scope, {})[self._context.pool.index_of(lease.address)] = None
 
     def review(self, scope: ScopeNumber, now: float) -> None:
-        """When a scope has filled, have the bindings of its absent regulars ended."""
+        """When a scope has filled, have its expired bindings ended."""
         if scope in self._blocks and not self._has_room(scope, now):
             self._replica_sets.to_review.update(self._blocks.pop(scope))
+
+    def review_mesh(self, now: float) -> None:
+        """Review all scopes of a mesh node. They fill by other nodes' claims, which change no lease here."""
+        if self._blocks and self._sharing.is_mesh_node:
+            for scope in [scope for scope in self._blocks if scope < self._leases.plan.scope_count]:
+                self.review(scope, now)
