@@ -148,6 +148,19 @@ def test_the_sentence_on_air_has_the_ratios_of_the_table() -> None:
     assert "of ddhcpd's | 2 / 100 / 300 | 0.00 / 0.10 / 0.30 | 0.00 / 0.10 |" in page(results, [])
 
 
+def test_the_readme_names_the_size_from_which_an_aged_mesh_needs_less_air_too() -> None:
+    def air(scenario, run):
+        return {"air bytes": 1 if run.kind == "classic" else (200 if scenario == "aged-day" else 50) / run.nodes}
+
+    assert "From 300 nodes on, ddhcp needs less air than ddhcpd." in fill_air(AIR_MARK + END, made_up(air))
+    assert "less air" not in fill_air(AIR_MARK + END, made_up(lambda *_: {"air bytes": 1}))
+
+
+def test_the_multiple_of_a_small_mesh_is_the_mean_of_its_seeds() -> None:
+    results = made_up(lambda _, run: {"air bytes": 1 if run.kind == "classic" else run.seed**2})
+    assert "4.67 / 4.67 with 2 nodes, 1.00 / 1.00 with 100 nodes" in fill_air(AIR_MARK + END, results)
+
+
 def test_the_page_has_the_town_and_every_single_event_for_the_recipe() -> None:
     text = page(made_up(lambda *_: {"ordinary air bytes": 77, "bytes": 5}), [])
     assert "## 1,000 nodes" in text
@@ -286,8 +299,8 @@ def test_the_contenders_have_the_settings_of_their_deployment() -> None:
     assert found == {("ours", True, 60, "mixed"), ("mixed", False, 300, "mixed"), ("classic", False, 300, "mixed")}
     recipe_s = read_seconds(MESH_LEASE_TIME)
     recipe_bits = build_parser().parse_args(command("ddhcp init --mesh").split()[1:]).block_bits
-    found = {(run.has_disks, run.setup().lease_s, run.setup().block_bits) for run in runs}
-    assert found == {(True, recipe_s, recipe_bits), (False, 300, 2)}
+    found = {(run.kind == "ours", run.has_disks, run.setup().lease_s, run.setup().block_bits) for run in runs}
+    assert found == {(True, True, recipe_s, recipe_bits), (True, False, recipe_s, 2), (False, False, 300, 2)}
 
 
 @pytest.mark.slow

@@ -43,7 +43,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     add = parser.add_argument
     add("--nodes", type=int, default=20, help="the size of the lived-in mesh (default 20)")
     add("--sizes", type=_integers, default=(10, 40), help="sizes for single events (default 10,40)")
-    add("--day-sizes", type=_integers, default=(20, 100, 300), help="sizes for an ordinary day (default 20,100,300)")
+    add("--day-sizes", type=_integers, default=(20, 40, 100, 300), help="sizes for a day (default 20,40,100,300)")
     add("--town", type=int, default=1000, help="the size of the town (default 1000)")
     add("--losses", type=_shares, default=(0.0, 0.1), help="packet loss rates, with commas (default 0,0.1)")
     add("--kinds", type=_kinds, default=tuple(KINDS), help="swarm types: classic, mixed, ours (default all)")

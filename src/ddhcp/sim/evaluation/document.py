@@ -120,8 +120,8 @@ real daemons.
 
 * All nodes have `-t 15`, and {clients} devices each. Two fifths of the devices are
   [models](simulator.md#phones) of Android phones, and two fifths of iPhones. No real phone was tried.
-* Meshes of ddhcp alone have a key. With disks, they have the lease time and the `-b 3` of the
-  [mesh guide](../how-to/mesh.md). All others have `-b 2`.
+* Meshes of ddhcp alone have a key. They have the lease time of the [mesh guide](../how-to/mesh.md), and with disks
+  its `-b 3`. All others have `-b 2`.
 * Classic and mixed meshes have `-B 300`, as in Gluon's package of ddhcpd. Their nodes have no disks. After a boot,
   ddhcpd then listens for five minutes before it leases.
 * Unless stated, the pool is the power of two nearest to four times the devices and spare leases.
@@ -168,8 +168,9 @@ In the column "routers", each node sets its clock forward, by an hour or by 200 
 ## An ordinary day
 
 Devices behave as in the lived-in mesh, and the pool is a /{recipe_pool}. Each node reboots once a day, and is cut off
-for a minute four times a day. At least half an hour is counted, with its share of these events. Each figure is from one
-run. In an *aged* mesh, each node keeps as many addresses of absent devices as the pool allows,
+for a minute four times a day. At least half an hour is counted, with its share of these events. The smallest mesh has
+eight runs, whose means give the multiples, and the others one.
+In an *aged* mesh, each node keeps as many addresses of absent devices as the pool allows,
 and announces their blocks. A mesh in daily use is aged; a new one still claims blocks for its visitors.
 ddhcpd keeps nothing for absent devices, so its figures do not change.
 
@@ -310,7 +311,8 @@ def _day_table(results: Results) -> str:
     ratios = []
     for scenario, title in (("day", "the air as a multiple of ddhcpd's"), ("aged-day", "... in an aged mesh")):
         columns = [air_ratios(results, scenario, contender) for contender in (RECIPE, DISKLESS)]
-        ratios.append([title, " / ".join(map(str, columns[0])), *(" / ".join(x.values()) for x in columns), ""])
+        cells = [" / ".join(f"{ratio:.2f}" for ratio in column.values()) for column in columns]
+        ratios.append([title, " / ".join(map(str, columns[0])), *cells, ""])
     return _table_by_size([*ratios, *(_row_by_size(results, *row) for row in _DAY)])
 
 

@@ -25,6 +25,8 @@ RECIPE_PREFIX_LEN = 17  # the pool of the mesh guide's recipe
 RECIPE_LEASE_S = read_seconds(MESH_LEASE_TIME) or 0
 GLUON_LEASE_S = 300
 MEDIUM_NODES = 40
+SMALL_NODES = 20  # the day of such a mesh varies much, and is cheap to repeat
+SMALL_DAYS = 8
 MAX_DISKLESS_NODES = 100  # the day of a larger mesh is only played with disks, to save CPU time
 TOWN = "town"
 
@@ -53,7 +55,7 @@ class Contender:
 
 
 RECIPE = Contender("ddhcp with disks", "ours", RECIPE_LEASE_S, DEFAULT_BLOCK_TIMEOUT_S, has_disks=True, block_bits=3)
-DISKLESS = Contender("ddhcp without disks", "ours", GLUON_LEASE_S, DEFAULT_BLOCK_TIMEOUT_S)
+DISKLESS = Contender("ddhcp without disks", "ours", RECIPE_LEASE_S, DEFAULT_BLOCK_TIMEOUT_S)
 CLASSIC = Contender("ddhcpd (model)", "classic", GLUON_LEASE_S, GLUON_BLOCK_TIMEOUT_S)
 CLASSIC_DEFAULT = replace(CLASSIC, block_timeout_s=DEFAULT_BLOCK_TIMEOUT_S)
 HALF_AND_HALF = Contender("mixed", "mixed", GLUON_LEASE_S, GLUON_BLOCK_TIMEOUT_S)
@@ -91,7 +93,8 @@ class Grid:
     """The extent of an evaluation.
 
     ``sizes`` are those of the single events, and ``losses`` those of the lived-in mesh. All ``seeds`` go to the columns
-    that the README shows, whose duplicates are rare. The others get a quarter, and the costly ordinary days one.
+    that the README shows, whose duplicates are rare. The others get a quarter, and the ordinary days one, or
+    ``SMALL_DAYS`` in a small mesh.
     """
 
     lived_in_nodes: int
@@ -111,8 +114,9 @@ class Grid:
             if 4 * place < len(self.seeds):
                 cells += self._variants(seed)
                 cells += self._single_events(seed)
-            if place == 0:
-                cells += self._days(seed)
+            for nodes in self.day_sizes:
+                if place < (SMALL_DAYS if nodes <= SMALL_NODES else 1):
+                    cells += self._days(seed, nodes)
         for contender in (RECIPE, CLASSIC):
             cells.append((TOWN, self._run(contender, self.seeds[0], self.town_nodes, RECIPE_PREFIX_LEN)))
         return [cell for cell in dict.fromkeys(cells) if cell[1].kind in self.kinds]
@@ -148,14 +152,13 @@ class Grid:
         for name in ("lived-in", "move"):
             yield name, self._run(HALF_AND_HALF, seed, nodes, RECIPE_PREFIX_LEN)
 
-    def _days(self, seed: int) -> Iterator[Cell]:
-        for nodes in self.day_sizes:
-            is_large = nodes > MAX_DISKLESS_NODES
-            for contender in (RECIPE, CLASSIC) if is_large else COMPARED:
-                run = self._run(contender, seed, nodes, RECIPE_PREFIX_LEN)
-                yield "day", run
-                if contender != CLASSIC:  # ddhcpd keeps nothing for absent devices
-                    yield "aged-day", run
+    def _days(self, seed: int, nodes: int) -> Iterator[Cell]:
+        is_large = nodes > MAX_DISKLESS_NODES
+        for contender in (RECIPE, CLASSIC) if is_large else COMPARED:
+            run = self._run(contender, seed, nodes, RECIPE_PREFIX_LEN)
+            yield "day", run
+            if contender != CLASSIC:  # ddhcpd keeps nothing for absent devices
+                yield "aged-day", run
 
     def _single_events(self, seed: int) -> Iterator[Cell]:
         """Yield the runs of the scenarios that measure a single event.

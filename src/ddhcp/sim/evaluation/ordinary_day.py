@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 
+from ...core.bindings.late_ends import MESH_PERIOD_S
 from ...core.state.absent_clients import CLAIMED_ONE_IN, MAX_IN_MESH
 from .lived_in import FULL, REBOOT_S, LivedIn, service_figures
 from .mesh import ARRIVAL_S, SETTLE_S, Mesh, Run
@@ -70,7 +71,7 @@ def day(run: Run, visits: int = 0) -> dict[str, float]:
     mesh.run_for(run.lease_s / 2)
     _age(mesh, visits)
     life = OrdinaryDay(mesh)
-    mesh.run_for(run.lease_s + mesh.setup.needless_timeout_s)  # until as many leases end as begin
+    mesh.run_for(run.lease_s + MESH_PERIOD_S + mesh.setup.needless_timeout_s)  # until as many leases end as begin
     between_reboots_s = DAY_S / run.nodes
     reboots = math.ceil(max(SHORTEST_PART_S, run.lease_s) / between_reboots_s)
     traffic = life.play_part(reboots * between_reboots_s)

@@ -19,10 +19,15 @@ def fill_air(text: str, results: Results) -> str:
     before, _, rest = text.partition(AIR_MARK)
     if END not in rest:
         return text
+    new = air_ratios(results, "day")
     aged = air_ratios(results, "aged-day")
-    ratios = [f"{new} / {aged.get(nodes, '?')} with {nodes} nodes" for nodes, new in air_ratios(results, "day").items()]
-    sentence = f"On an ordinary day, a new / aged mesh takes this multiple of ddhcpd's air: {', '.join(ratios)}."
-    return f"{before}{AIR_MARK}{sentence}{END}{rest.partition(END)[2]}"
+    sizes = [nodes for nodes in new if nodes in aged]
+    largest_costlier = max((nodes for nodes in sizes if max(new[nodes], aged[nodes]) >= 1), default=0)
+    cheaper = [nodes for nodes in sizes if nodes > largest_costlier]
+    verdict = f"From {cheaper[0]} nodes on, ddhcp needs less air than ddhcpd. " if cheaper else ""
+    ratios = ", ".join(f"{new[nodes]:.2f} / {aged[nodes]:.2f} with {nodes} nodes" for nodes in sizes)
+    sentences = f"{verdict}On an ordinary day, a new / aged mesh takes this multiple of ddhcpd's air: {ratios}."
+    return f"{before}{AIR_MARK}{sentences}{END}{rest.partition(END)[2]}"
 
 
 def fill_readme(text: str, results: Results) -> str:

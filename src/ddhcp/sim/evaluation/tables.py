@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from statistics import median
+from statistics import mean, median
 
 from ... import __version__
 from .measurement import CLASSIC, RECIPE, Contender, Measurement, select, values
@@ -37,11 +37,17 @@ def runs_with_duplicate(runs: Results) -> str:
     return f"{sum(map(bool, counts))} of {len(counts)}"
 
 
-def air_ratios(results: Results, scenario: str, contender: Contender = RECIPE) -> dict[int, str]:
-    """Format a contender's bytes on the air as a multiple of ddhcpd's, for each size that both have played."""
-    classic = {each.run.nodes: each.figures["air bytes"] for each in select(results, "day", CLASSIC)}
-    own = {each.run.nodes: each.figures["air bytes"] for each in select(results, scenario, contender)}
-    return {nodes: f"{own[nodes] / classic[nodes]:.2f}" for nodes in sorted(own) if classic.get(nodes)}
+def air_ratios(results: Results, scenario: str, contender: Contender = RECIPE) -> dict[int, float]:
+    """Return a contender's mean bytes on the air as a multiple of ddhcpd's, for each size that both have played."""
+    classic = _mean_air(results, "day", CLASSIC)
+    own = _mean_air(results, scenario, contender)
+    return {nodes: own[nodes] / classic[nodes] for nodes in own if classic.get(nodes)}
+
+
+def _mean_air(results: Results, scenario: str, contender: Contender) -> dict[int, float]:
+    runs = select(results, scenario, contender)
+    sizes = sorted({each.run.nodes for each in runs})
+    return {nodes: mean(values(select(runs, scenario, nodes=nodes), "air bytes")) for nodes in sizes}
 
 
 def version(results: Results) -> str:
