@@ -19,20 +19,19 @@
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define OLD_LEASES_WAIT 1       /* beside a stopped partner, a lease from before the stop ends only by agreement */
 #define BELIEF_NEEDS_DOWN 2     /* a server believes a client only once the partner is declared down */
-#define VERDICT_ENDS_PRIVACY 3  /* a partner whose beacons show such a declaration may have believed any client */
-#define SENDING_ENDS_PRIVACY 4  /* a server ends a binding alone only if its record has never left */
-#define RESUMED_IS_NEW 5        /* a binding that has expired at both servers is resumed for the lead time */
-#define ABSENT_WAITS_LEASE 6    /* a server that was off waits a lease time for a takeover */
-#define FULL_AFTER_LEAD 7       /* unreplicated leases are short for a lead time after a declaration */
-#define BEACON_DEMOTES 8        /* a server allocates nothing while it hears that its partner serves without it */
-#define DEMOTED_RENEWS_OWN 9    /* such a server renews only the leases that it granted last; the others may be stale */
-#define BEACON_PROTECTS 10      /* a server that hears a partner which it has declared down waits anew */
-#define KNOWN_LEASE_TIME 11     /* no lease is longer than the lease time at the last synchronisation */
-#define RESERVED_NEEDS_PARTNER 12 /* any server binds a reserved address, once its partner knows that or has stopped */
-#define UNHEARD_YIELDS 13       /* a server prolongs nothing while a partner that does not hear it has declared it down */
-#define BEACON_ENDS_HANDOVER 14 /* a disk is lost without harm only if its server was not heard since its handover */
-#define FORGETFUL_YIELDS 15     /* a server that has lost its disk allocates nothing while it sees its partner serve */
-#define UNHEARD_REMEMBERS 16    /* an unheard server that was replaced waits a lease time after its partner's silence */
+#define SENDING_ENDS_PRIVACY 3  /* a server ends a binding alone only if its record has never left */
+#define RESUMED_IS_NEW 4        /* a binding that has expired at both servers is resumed for the lead time */
+#define ABSENT_WAITS_LEASE 5    /* a server that was off waits a lease time for a takeover */
+#define FULL_AFTER_LEAD 6       /* unreplicated leases are short for a lead time after a declaration */
+#define BEACON_DEMOTES 7        /* a server allocates nothing while it hears that its partner serves without it */
+#define DEMOTED_RENEWS_OWN 8    /* such a server renews only the leases that it granted last; the others may be stale */
+#define BEACON_PROTECTS 9       /* a server that hears a partner which it has declared down waits anew */
+#define KNOWN_LEASE_TIME 10     /* no lease is longer than the lease time at the last synchronisation */
+#define RESERVED_NEEDS_PARTNER 11 /* any server binds a reserved address, once its partner knows that or has stopped */
+#define UNHEARD_YIELDS 12       /* a server prolongs nothing while a partner that does not hear it has declared it down */
+#define BEACON_ENDS_HANDOVER 13 /* a disk is lost without harm only if its server was not heard since its handover */
+#define FORGETFUL_YIELDS 14     /* a server that has lost its disk allocates nothing while it sees its partner serve */
+#define UNHEARD_REMEMBERS 15    /* an unheard server that was replaced waits a lease time after its partner's silence */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule
 #endif
@@ -80,7 +79,8 @@ bit is_linked = 1; /* the client link carries beacons */
 bit is_one_way; /* but none to server 0 */
 
 /* The ground truth, since the last synchronisation. A run is excused once a server that is declared down has run
- * unheard, and a server has outwaited its partner or has believed a client. A partition alone excuses nothing.
+ * unheard, and its partner has outwaited it or has believed a client. So is a run in which such a server declares that
+ * partner down too, and ends a kept binding. A partition alone excuses nothing.
  * The last excuse: a free address that a stopped server has kept is leased under a reservation which it has missed. */
 byte holder, holder_remaining;
 bit was_told, has_survived; /* server 1 has heard all that server 0 did alone; it has then run while server 0 was off */
@@ -129,14 +129,14 @@ inline exchange_beacons() {
             FAULT == 2 && server[k].partner_stopped && server[1 - k].runs && (!server[k].runs || is_linked);
         ran_unheard[k] = ran_unheard[k] || FAULT == 2 && server[k].has_handed_over && both_run && !is_linked;
         if
-        :: can_hear(k) && server[1 - k].partner_down && RULE(VERDICT_ENDS_PRIVACY) ->
+        :: can_hear(k) && server[1 - k].partner_down -> /* that partner may have believed any client */
             server[k].is_private = 0;
             server[k].is_late = 0
         :: else
         fi;
         is_overdue[k] = is_overdue[k] ||
             server[k].runs && server[k].partner_down && (!server[k].takeover_in || both_allocate);
-        is_excused = is_excused || was_wrong[k] && (is_overdue[0] || is_overdue[1]);
+        is_excused = is_excused || was_wrong[k] && is_overdue[k];
         if
         :: can_hear(k) && server[k].partner_down && RULE(BEACON_PROTECTS) ->
             server[k].takeover_in = known_lease_time;
@@ -216,6 +216,7 @@ end:
         set_record(holder); grant() END
     :: STEP own.runs && own.client && !own.remaining && ends_alone ->
         printf("%d ends the binding alone\n", i);
+        is_excused = own.has_expired && was_wrong[1 - i];
         set_record(0) END
     :: STEP own.runs && !own.client && own.allocator != i && own.partner_down && !own.takeover_in ->
         printf("%d takes over\n", i);
