@@ -295,7 +295,7 @@ def test_a_raise_counts_if_the_lost_servers_had_it_first():
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize(("later_s", "wait_s"), [(0, LEASE_S), (LEASE_S / 2, 2 * 900), (LEASE_S, 900)])
+@pytest.mark.parametrize(("later_s", "wait_s"), [(0, LEASE_S), (LEASE_S / 2, LEASE_S / 2), (LEASE_S, 900)])
 def test_a_lowered_lease_time_counts_as_the_longer_leases_run_out(later_s, wait_s):
     lan = lan_with_leases(3, replicas=2)
     lan.set_lease_time(900)

@@ -27,6 +27,7 @@ class ProbedLan(VirtualLan):
 @pytest.mark.parametrize(("is_holder", "storing"), [(True, [0, 1]), (False, [])])
 def test_a_lease_outlasts_a_conflict_only_if_its_own_client_answered(is_holder, storing):
     lan = ProbedLan()
+    lan.reconfigure(peer_down_after_s=2 * LEASE_S)
     lan.partition()
     (client,) = lan.arrive(1, at=1)
     lan.keep_renewing([client], 4 * LEASE_S, at=1)

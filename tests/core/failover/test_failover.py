@@ -67,7 +67,7 @@ def test_the_survivor_serves_after_its_own_restart(a, b, has_carrier):
 @pytest.mark.slow
 @either
 def test_the_survivor_serves_without_carrier_on_the_sync_cable(a, b):
-    lan, clients = pair(5)
+    lan, clients = pair(5, peer_down_after_s=DOWN_S)
     lan.feed(b, e.ServerLinkDown())
     lan.kill(a)
     assert lan.keep_renewing(clients, DOWN_S + LEASE_S) == {LEASE_S}
@@ -198,7 +198,7 @@ def test_a_long_partition_gives_no_duplicate(splits_lan):
 
 @pytest.mark.slow
 def test_after_a_wrong_declaration_one_client_keeps_each_address():
-    lan, _ = pair(1)
+    lan, _ = pair(1, peer_down_after_s=DOWN_S)
     lan.expects_duplicates = True
     lan.partition()
     lan.run_for(DOWN_S + 2 * LEASE_S)
@@ -238,7 +238,7 @@ def test_a_server_that_cannot_commit_does_not_offer():
 @pytest.mark.slow
 @pytest.mark.parametrize("keeps_disk", [True, False], ids=["new interface", "new machine"])
 def test_a_server_with_another_address_takes_the_place_of_the_old_one(keeps_disk):
-    lan, clients = pair(30)
+    lan, clients = pair(30, peer_down_after_s=DOWN_S)
     lan.kill(0)
     lan.addresses[0] = b"\xfe\x80" + bytes(13) + b"\x55"
     lan.restart(0, None if keeps_disk else Disk())
@@ -251,7 +251,7 @@ def test_a_server_with_another_address_takes_the_place_of_the_old_one(keeps_disk
 
 @pytest.mark.slow
 def test_the_last_of_three_servers_renews_everything():
-    lan, clients = pair(20, servers=3)
+    lan, clients = pair(20, servers=3, peer_down_after_s=DOWN_S)
     lan.kill(0)
     clients += lan.arrive(20)
     assert set(lan.granted.values()) == {LEASE_S}
@@ -426,7 +426,7 @@ def test_a_long_lease_expires_although_a_restart_made_its_replicas_differ(server
     lan.run_for(week_s - 5100)
     assert len(lan.storing(lan.held[client])) == servers
     lan.run_for(week_s / 20)
-    assert {disk.leases[lan.held[client]].state for disk in lan.disks} == {"expired"}
+    assert {node.inspect.record(lan.held[client]).state for node in lan.nodes} == {"expired"}
 
 
 @pytest.mark.slow
@@ -526,6 +526,7 @@ def test_a_client_is_believed_if_its_server_died_while_the_survivor_was_joining_
     clients = lan.arrive(40, at=0)
     lan.kill(0)
     lan.run_for(180)  # until its last beacon no longer counts
+    lan.declare_down(0, at=1)
     assert lan.renew(clients, at=1) == {LEAD_S}
 
 

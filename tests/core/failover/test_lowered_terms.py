@@ -124,7 +124,10 @@ def test_the_status_names_when_a_dead_partners_unclaimed_blocks_open(raised_s, e
     lan.run_for(20)
     lan.renew(devices)  # ends the short first leases
     (wait_s,) = lan.nodes[0].subnets.supply.waits(lan.now)["10.0.0.128/26"].values()
-    lan.run_for(wait_s - 10)
+    opens_at = lan.now + wait_s
+    lan.run_for(wait_s / 2)
+    lan.renew(devices)
+    lan.run_until(opens_at - 10)
     assert not lan.boot(200)
     lan.run_for(15)
     assert lan.boot(200)

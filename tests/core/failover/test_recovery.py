@@ -182,7 +182,8 @@ def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, l
     lan.start(a)
     assert lan.phases(a) == ["unconfirmed"]
     assert not lan.arrive(1)
-    assert 0 not in lan.renew([client for client in later[::5] if lan.held[client] not in early])
+    replies = [lan.exchange(c.REQUEST, x, ciaddr=lan.held[x]) for x in later[::5] if lan.held[x] not in early]
+    assert c.NAK not in {reply.message_type for reply in replies if reply is not None}
     lan.start(1 - a)
     assert lan.reboot(later) == {lease_s}
     assert lan.arrive(1)

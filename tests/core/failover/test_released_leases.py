@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.core.bindings.late_ends import KEPT_FOR_S
 from ddhcp.dhcp import constants as c
 from support.short_leases import suspend_and_resume
 from support.virtual_lan import FIRST_SERVER, LEASE_S, VirtualLan
@@ -210,8 +211,8 @@ def test_a_release_in_doubt_outlasts_the_expiry_whichever_member_frees_the_addre
     lan.start(1 - at)  # it cannot prove that its grant came first
     heal(lan)
     lan.declare_down(2, at=0)
-    lan.run_for(2 * LEASE_S)
-    lan.disks[2].leases[lan.held[client]].expires_at += 2 * LEASE_S  # it returns with its clock behind
+    lan.run_for(off_s := 2 * LEASE_S + KEPT_FOR_S)
+    lan.disks[2].leases[lan.held[client]].expires_at += off_s  # it returns with its clock behind
     lan.start(2)
     lan.run_for(60)
     assert lan.storing(lan.held[client]) == []

@@ -33,7 +33,7 @@ def replace_all_servers(lan):
 @pytest.mark.parametrize("lose_the_leases", [replace_all_servers, replace_all_disks])
 def test_the_first_of_two_lowered_lease_times_still_counts_when_its_leases_are_lost(lose_the_leases):
     """The third server passes on the lease times of the pair, but neither all leases nor the claims."""
-    lan = VirtualLan(pool=Pool(0x0A000080, 27, 4), lease_time_s=LONG_S, replicas=1)
+    lan = VirtualLan(pool=Pool(0x0A000080, 27, 4), lease_time_s=LONG_S, replicas=1, peer_down_after_s=LONG_S)
     sleepers = lan.arrive(8)
     assert lan.renew(sleepers) == {LONG_S}
     in_use = set(lan.held.values())

@@ -176,7 +176,7 @@ def test_a_joining_partner_keeps_the_devices_of_a_new_block_whose_owner_dies(pee
         device.servers = [1]
     lan.run_for(2000)
     assert all(device.lease for device in lan.devices.values())
-    assert lan.losses() == 0
+    assert (lan.losses() == 0) == (peer_down_after_s == 30), "only a server that is down has its clients believed"
 
 
 def test_a_device_starts_over_at_the_partner_if_its_server_dies_after_the_offer():

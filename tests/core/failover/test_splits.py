@@ -213,6 +213,13 @@ def test_absent_regulars_keep_no_new_device_waiting(at):
     assert len(lan.arrive(SIZE, at)) == SIZE
 
 
+@pytest.mark.slow
+def test_partners_that_store_different_blocks_keep_no_new_device_waiting_either():
+    lan = site(servers=3, replicas=1)
+    regulars(lan, 24)
+    assert len(lan.arrive(SIZE)) == SIZE
+
+
 def test_a_reservation_takes_an_absent_regulars_address_at_once():
     lan = site()
     address = lan.held[regulars(lan, 1)[0]]

@@ -139,7 +139,7 @@ def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_pa
         lan.declare_down(1, at=0)
     if "restart" in then:
         lan.start(0)
-    lan.run_for(130)
+    lan.run_for(330)  # until the partner is declared down, and its clients are believed
     assert lan.arrive(5) == []
     assert 0.9 * LEASE_S < lan.waits(0)["taken-over"] < 1.1 * LEASE_S
     assert 0 not in lan.renew(clients[:20]), "the partner's clients keep their addresses"

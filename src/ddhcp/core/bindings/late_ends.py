@@ -53,7 +53,9 @@ class LateEnds(Component):
         if self._sharing.is_mesh_node:
             phase_s = zlib.crc32(self._context.address) % MESH_PERIOD_S  # so that nodes do not send in waves
             return phase_s + MESH_PERIOD_S * math.ceil((lease.expires_at - phase_s) / MESH_PERIOD_S)
-        is_in_pair = any(peer.partner_address for peer in voters) and not self._sharing.is_shared
+        # Only a node that stores all blocks can tell when the scope is full.
+        stores_all = not self._sharing.is_shared and len(self._peers.partners) <= self._context.config.replicas
+        is_in_pair = stores_all and any(peer.partner_address for peer in voters)
         return lease.expires_at + (KEPT_FOR_S if is_in_pair and _is_regular(lease) else 0)
 
     def _may_wait(self, lease: Lease, now: float) -> bool:
