@@ -145,3 +145,24 @@ def test_the_claims_of_a_small_swarm_have_no_count() -> None:
     mesh, _ = visited(SHORT, 1)
     claims = [claim for x in mesh.packets if isinstance(x.message, UpdateClaim) for claim in x.message.claims]
     assert {claim.reserved for claim in claims} == {0}
+
+
+@pytest.mark.slow
+def test_the_claims_of_a_takeover_count_no_lease_of_a_rebooting_node_twice() -> None:
+    mesh = VirtualMesh(LARGE, RECIPE)
+    mesh.arrive(0, 0, 0, gap_s=3)
+    mesh.run_for(700)
+    mesh.feed(0, e.Stop())
+    for seconds in (30, 200):
+        mesh.run_for(seconds)
+        bystanders = [node for node in range(1, LARGE) if not mesh.nodes[node]._components.leases.leased_count]
+        assert {used(mesh, node) for node in bystanders} == {3}
+
+
+@pytest.mark.slow
+def test_a_count_that_exceeds_the_byte_of_a_claim_is_reported() -> None:
+    mesh = VirtualMesh(LARGE, replace(RECIPE, pool=Pool(0x0A000000, 17, 128), lease_time_s=4 * 3600))
+    mesh.arrive(*[0] * 255, gap_s=0)
+    mesh.live(60)
+    mesh.run_for(5000)
+    assert {used(mesh, node) for node in range(LARGE)} == {255}
