@@ -195,7 +195,7 @@ class Components(State):
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
         order = GrantOrder(self)
-        late_ends = self._late_ends = LateEnds(self, self.usage)
+        late_ends = self.late_ends = LateEnds(self, self.usage)
         agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher, late_ends)
         merger = RecordMerger(self, order, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
@@ -397,7 +397,6 @@ class Components(State):
 
         The addresses of a new block count as free only after the block's review.
         """
-        self._late_ends.review_mesh(now)
         self.claimer.ensure_supply(now)
         self.served_links.ensure_supply(now)
         if self.dhcp6 is not None:

@@ -64,10 +64,10 @@ def test_a_tight_pool_frees_expired_leases_at_once() -> None:
 
 
 def test_expired_leases_end_once_another_node_fills_the_pool() -> None:
-    mesh, addresses = visited(replace(SHORT, pool=Pool(0x0A000000, 24, 8)), 3)
+    mesh, addresses = visited(replace(RECIPE, pool=Pool(0x0A000000, 24, 8)), 3)
     assert bound(mesh, addresses) == addresses
     mesh.arrive(*[1] * 24, gap_s=0)
-    mesh.live(60)
+    mesh.live(10)
     assert not bound(mesh, addresses)
 
 
