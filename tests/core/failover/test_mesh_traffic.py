@@ -65,6 +65,7 @@ def test_a_tight_pool_frees_expired_leases_at_once() -> None:
 
 def test_expired_leases_end_once_another_node_fills_the_pool() -> None:
     mesh, addresses = visited(replace(RECIPE, pool=Pool(0x0A000000, 24, 8)), 3)
+    mesh.run_for(60)  # past the node's own announcement, which would review its blocks too
     assert bound(mesh, addresses) == addresses
     mesh.arrive(*[1] * 24, gap_s=0)
     mesh.live(10)
