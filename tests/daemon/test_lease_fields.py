@@ -60,7 +60,7 @@ WITHOUT_COLUMN = {
     "released_at",  # shares the column held_until
 }
 # What one node knows about its own row and its replicas. Each node has its own values.
-OF_ONE_NODE = {"granted_s", "held_until", "allocator", "is_pending", "has_agreed", "stamp", "peer_stamps"}
+OF_ONE_NODE = {"granted_s", "held_until", "allocator", "is_pending", "is_unsent", "has_agreed", "stamp", "peer_stamps"}
 NOT_SHOWN = {*WITHOUT_COLUMN, *OF_ONE_NODE, "generation", "term_s", "relay_info", "fqdn_flags"}
 NOT_LISTED = NOT_SHOWN - {"fqdn_flags", "relay_info"}  # for peers
 
@@ -171,7 +171,7 @@ def test_every_field_of_a_record_is_encoded_and_renumbered() -> None:
 
 def test_every_field_survives_a_restart_and_reaches_the_partners_store() -> None:
     lan, row = pair_with(SAMPLE)
-    assert differing(row, lan.nodes[0]._leases.row(row.address)) <= {"held_until"}
+    assert differing(row, lan.nodes[0]._leases.row(row.address)) <= {"held_until", "is_unsent"}  # it has been sent
     assert differing(*(disk.leases[row.address] for disk in lan.disks)) <= OF_ONE_NODE
 
 

@@ -70,6 +70,7 @@ def test_the_survivor_renews_a_lease_that_it_has_not_heard_of():
     board.lan.partition()
     board.lan.boot(1, at=0)
     board.lan.kill(0)
+    board.lan.declare_down(0, at=1)
     assert board.request(FIRST_SERVER, board.lan.held[1], board.lan.held[1]) == [(1, c.ACK)]
 
 

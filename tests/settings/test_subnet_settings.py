@@ -39,7 +39,8 @@ def started(text: str, *links: str) -> Node:
 
 
 def problems(node: Node) -> str:
-    return " ".join(problem.text for problem in subnet_findings(node, node.inspect.redundancy(1.0), 1.0))
+    found = subnet_findings(node, node.inspect.redundancy(1.0), node.subnets.supply.counter(1.0), 1.0)
+    return " ".join(problem.text for problem in found)
 
 
 @pytest.mark.parametrize(

@@ -92,8 +92,8 @@ def test_a_restored_pair_says_when_it_serves_new_devices_and_replicates_the_late
     lan.restart(0, backup)
     lan.run_for(20)
     assert "serves new" not in Host(lan, 0).ask("status")["redundancy"]["peers"][0]["at_end"]
-    assert 0 not in lan.renew(later)
     lan.retire(1, at=0)
+    assert 0 not in lan.renew(later)
     lan.join()
     lan.run_for(120)
     assert not any(lan.boot(900) for _ in range(6))

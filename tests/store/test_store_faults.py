@@ -31,6 +31,7 @@ from ddhcp.core.effects import (
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer
 from ddhcp.store import database as module
 from ddhcp.store.database import MemoryStore, SqliteStore
+from ddhcp.store.migrations import formats
 from ddhcp.store.stored_files import CONFIG
 from support import stores
 
@@ -350,7 +351,8 @@ def test_a_file_of_a_newer_version_is_left_alone(path: Path) -> None:
 def test_an_older_file_is_migrated_with_its_leases(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     commit_and_close(path, SaveLease(lease(1)))
     more = (*module.MIGRATIONS, "create table tag (name text);", "insert into tag values ('migrated');")
-    monkeypatch.setattr(module, "MIGRATIONS", more)
+    for reader in (module, formats):
+        monkeypatch.setattr(reader, "MIGRATIONS", more)
     for _ in range(2):  # the second time there is nothing left to do
         assert list(load_store(path)[1]) == [1]
     with sqlite3.connect(path) as db:

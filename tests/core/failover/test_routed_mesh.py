@@ -19,7 +19,8 @@ def logged(mesh, node, event):
 
 def findings(mesh, number):
     node = mesh.nodes[number]
-    return [each.name for each in redundancy_findings(node, node.inspect.redundancy(mesh.now), mesh.now)]
+    available = node.subnets.supply.counter(mesh.now)
+    return [each.name for each in redundancy_findings(node, node.inspect.redundancy(mesh.now), available, mesh.now)]
 
 
 @pytest.mark.slow

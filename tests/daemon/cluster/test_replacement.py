@@ -113,7 +113,8 @@ def test_the_advised_commands_work_for_a_server_that_was_reinstalled_under_its_n
     evidence = Evidence(node, lambda peer, message: None, RoundTrips())
 
     def warnings():
-        found = redundancy_findings(node, node.inspect.redundancy(lan.now), lan.now)
+        available = node.subnets.supply.counter(lan.now)
+        found = redundancy_findings(node, node.inspect.redundancy(lan.now), available, lan.now)
         return " ".join(each.text for each in found)
 
     for _ in range(ghosts):

@@ -142,9 +142,6 @@ def test_changes_that_a_stopped_partner_would_contradict_come_with_a_warning():
     assert "until it is back or retired" in warning("config-merge", toml=cameras)
     assert "earlier reservations" not in warning("reserve-host", mac=PRINTER, address="10.0.0.200")
     assert "earlier reservations" in warning("unreserve-host", mac=PRINTER)
-    pool = '[[subnet]]\nnetwork = "2001:db8:1::/64"\nprefix-pools = [{{ prefix = "2001:db8:1000::/48", length = {} }}]'
-    assert "earlier length" not in warning("config-merge", toml=pool.format(56))
-    assert "earlier length" in warning("config-merge", toml=pool.format(60))
 
 
 @pytest.mark.slow

@@ -58,7 +58,7 @@ class WatchedMesh(RequestQueue):
 
     def listed(self, search="", show="current"):
         page = {"subnet": None, "sort": "name", "descending": False, "quick": False, "skip": 0, "limit": 10}
-        answer = asyncio.run(devices.list_devices(self.queries, search=search, show=show, **page))
+        answer = asyncio.run(devices.list_devices(self.queries, search=search, show=show, node=None, **page))
         return [each["hostname"] for each in answer["devices"]]
 
 

@@ -527,7 +527,7 @@ def test_a_peer_fetches_all_pages_although_every_other_message_is_lost(daemon: D
 def test_requests_are_authenticated_and_rate_limited(daemon: Daemon) -> None:
     request = messages.encode(messages.NamesRequest(1, 2**64 - 1), 0)
     daemon.exchange.receive(memo(request, is_trusted=False), daemon.now)
-    daemon.exchange.receive(memo(request[:-1]), daemon.now)
+    daemon.exchange.receive(memo(request[:5]), daemon.now)
     assert not daemon.sent
     for _ in range(2 * REPLIES_PER_S):
         daemon.exchange.receive(memo(request), daemon.now)
