@@ -229,7 +229,7 @@ def _management(results: Results) -> str:
         "first_page": "a page of 50 devices, with their total",
         "next_page": "a further page",
         "packet_counter": "Kea's `statistic-get` of a packet counter",
-        "subnet_counter": "Kea's `statistic-get` of a subnet's counter, repeated",
+        "subnet_counter": "Kea's `statistic-get` of a subnet's counter",
         "browser_clients": "Chromium: clients",
         "browser_reservations": "Chromium: reservations",
         **{f"browser_{name}": f"Chromium: {name.title()}" for name in ("overview", "subnets", "servers", "changes")},

@@ -813,6 +813,8 @@ class SubnetFields(SubnetLists, Usage):
 
 
 class Subnet(SubnetFields):
+    fixed: Annotated[Count, 'Addresses in use that "used" leaves out, such as reserved ones, in the stored blocks']
+    declined: Annotated[Count, 'Those of "used" and "fixed" that are declined, in the stored blocks']
     routers: list[Ipv4]
 
 

@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 
 from ddhcp.core import dotted
 from ddhcp.daemon.http.access import Access
-from ddhcp.daemon.http.kea import statistics
 from ddhcp.daemon.http.kea.commands import CHANGING, READING
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -178,7 +177,7 @@ def test_pages_of_hosts_miss_none_while_others_are_removed(kea):
     kea.ask("config-test", config, result=2)
 
 
-def test_leases_of_all_nodes_are_listed_counted_and_deleted(kea, monkeypatch):
+def test_leases_of_all_nodes_are_listed_counted_and_deleted(kea):
     assert kea.ask("lease4-get-all", result=3) == {"leases": []}
     leased = {lease(kea.swarm, n % 3, n, f"Laptop{n}".encode()): n for n in range(1, 8)}
     declined = leased.popitem()[0]
@@ -197,10 +196,8 @@ def test_leases_of_all_nodes_are_listed_counted_and_deleted(kea, monkeypatch):
     assert found["cltt"] == pytest.approx(time.time() - 20, abs=10)
     assert [x["ip-address"] for x in kea.ask("lease4-get-by-hostname", {"hostname": "LAPTOP1"})["leases"]] == [address]
     assert kea.ask("lease4-get", {"ip-address": declined})["state"] == 1
-    for page in (1000, 2):
-        monkeypatch.setattr(statistics, "MAX_PAGE", page)
-        rows = kea.ask("stat-lease4-get")["result-set"]["rows"]
-        assert [sum(row[column] for row in rows) for column in (2, 3)] == [7, 1]
+    rows = kea.ask("stat-lease4-get")["result-set"]["rows"]
+    assert [sum(row[column] for row in rows) for column in (2, 3)] == [7, 1]
     kea.ask("lease4-del", by_mac(found["subnet-id"]))
     kea.ask("lease4-get", {"ip-address": address}, result=3)
     kea.ask("lease4-del", {"ip-address": address}, result=3)
@@ -221,16 +218,21 @@ def test_a_list_without_one_nodes_leases_is_an_error(kea):
     assert [each["ip-address"] for each in kea.ask("lease4-get-all")["leases"]] == [address]
 
 
-def test_a_packet_counter_reads_no_leases_and_many_leases_are_counted_only_now_and_then(kea, monkeypatch):
+def test_counters_read_no_leases_and_count_a_lease_whether_or_not_it_is_reserved(kea, monkeypatch):
+    def counter(name):
+        pass_time(kea, 5)
+        with monkeypatch.context() as patch:
+            patch.setattr("ddhcp.core.inspection.tables.Inspection.leases", None)
+            return kea.ask("statistic-get", {"name": name})[name][0][0]
+
     assigned = f"subnet[{LAN_ID}].assigned-addresses"
-    lease(kea.swarm, 0, 7)
-    monkeypatch.setattr("ddhcp.daemon.http.queries.LEASES_READ_PER_S", 0.001)
-    with monkeypatch.context() as patch:
-        patch.setattr("ddhcp.daemon.http.kea.statistics.ask_peers", None)
-        assert kea.ask("statistic-get", {"name": "pkt4-ack-sent"})["pkt4-ack-sent"][0][0] == 1
-    count = kea.ask("statistic-get-all")[assigned][0][0]
-    monkeypatch.setattr("ddhcp.daemon.http.kea.statistics.ask_peers", None)
-    assert kea.ask("statistic-get", {"name": assigned})[assigned][0][0] == count
+    address = lease(kea.swarm, 1, 1)
+    lease(kea.swarm, 0, 2)
+    assert (counter("pkt4-ack-sent"), counter(assigned)) == (1, 2)
+    kea.add({"subnet-id": LAN_ID, "hw-address": PRINTER, "ip-address": address})
+    assert counter(assigned) == 2
+    kea.ask("lease4-del", {"ip-address": address})
+    assert counter(assigned) == 1
 
 
 VALUES = st.recursive(

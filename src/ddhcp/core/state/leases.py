@@ -191,6 +191,14 @@ class LeaseTable(FreeAddresses):
         """Return how many dynamic addresses of a scope are leased or declined in the stored blocks."""
         return self._subnets[scope].used
 
+    def fixed_in_scope(self, scope: ScopeNumber) -> int:
+        """Like :meth:`used_in_scope`, for the addresses that are not dynamic, such as reserved ones."""
+        return self._subnets[scope].fixed
+
+    def declined_in_scope(self, scope: ScopeNumber) -> int:
+        """Return how many addresses of a scope are declined in the stored blocks."""
+        return self._subnets[scope].count_quarantined()
+
     def kept_in_scope(self, scope: ScopeNumber) -> int:
         """Return how many dynamic addresses of a scope have a binding that has ended, and are not free yet."""
         return self._subnets[scope].kept
@@ -639,8 +647,10 @@ class LeaseTable(FreeAddresses):
             self.offered_count += change
             return
         if not self.plan.is_dynamic(address):
-            if address >= FIRST_SLOT and self.plan.scope_at(address) is None:
-                self.strays_version += 1
+            if self.plan.scope_at(address) is None:
+                self.strays_version += address >= FIRST_SLOT
+            elif state is not KEPT:
+                subnet.fixed += change
         elif state is KEPT:
             subnet.kept += change
         else:

@@ -32,6 +32,7 @@ class SubnetLeases:
     ``free_elsewhere``: by node, how many free addresses only that node may allocate.
     ``used``: how many dynamic addresses are leased or declined. ``own``: those in blocks that this node announces.
     ``kept``: how many have a binding that has ended, and are not free yet.
+    ``fixed``: how many other addresses, such as reserved ones, are leased or declined.
     ``offers``: the offered addresses, the oldest first.
     ``allocated``: how many free addresses this node has ever offered or bound.
     """
@@ -42,6 +43,7 @@ class SubnetLeases:
         "are_vacated_sorted",
         "clients",
         "deferred",
+        "fixed",
         "free_count",
         "free_elsewhere",
         "kept",
@@ -57,7 +59,7 @@ class SubnetLeases:
     def __init__(self, scope: ScopeNumber) -> None:
         self.scope = scope
         self.clients = ClientIndex()
-        self.free_count = self.used = self.kept = self.own = self.allocated = 0
+        self.free_count = self.used = self.fixed = self.kept = self.own = self.allocated = 0
         self.with_free: dict[BlockIndex, int] = {}
         self.deferred: dict[float, dict[Address, None]] = {}
         self.are_vacated_sorted = True
@@ -115,6 +117,10 @@ class SubnetLeases:
     def end_quarantine(self, address: Address) -> float:
         """Remove an address from quarantine. Returns the time from which it could have been probed."""
         return self._quarantined.pop(address, LONG_AGO)
+
+    def count_quarantined(self) -> int:
+        """Return how many addresses are in quarantine."""
+        return len(self._quarantined)
 
     def oldest_quarantined(self, now: float) -> Address | None:
         """Return the oldest quarantined address that may be probed again, if any."""

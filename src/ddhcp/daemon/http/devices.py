@@ -144,7 +144,10 @@ async def list_devices(
     queries: Queries, *, search: str, show: str, subnet: str | None, node: str | None, sort: str, descending: bool,
     quick: bool, skip: int, limit: int,
 ) -> Object:  # fmt: skip
-    """Return a filtered and sorted page of the devices of all nodes."""
+    """Return a filtered and sorted page of the devices of all nodes.
+
+    Every page needs all leases: any of them may belong to a device on the page, and ``total`` counts devices.
+    """
     network = network_of(subnet) if subnet else None
     is_on_lan = not (await queries.status())["mesh_node"]  # where traffic is cheap
     wants_ended = is_on_lan or show in ("ended", "all")

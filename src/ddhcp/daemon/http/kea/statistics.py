@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
 from datetime import UTC, datetime
 from typing import Final
 
-from ....control_protocol import commands
-from ....control_protocol.client_search import FIRST_CURSORS
 from ...api.arguments import Arguments
-from ...api.declarations import MAX_PAGE
-from ..queries import MAX_STEPS, Object, Queries
-from .leases import ask_peers
+from ..queries import Object, Queries
 from .subnets import Subnets
 from .wire import Result, reply, text_argument, u32_argument, unsupported
 
@@ -24,39 +19,10 @@ _PACKETS: Final = {
 }
 
 
-async def _count_states(queries: Queries, subnets: Subnets) -> dict[int, Counter[str]]:
-    """Count the leases of all servers by subnet id and state, one page of addresses at a time."""
-    states: dict[int, Counter[str]] = defaultdict(Counter)
-    await ask_peers(queries)
-    after = FIRST_CURSORS[4]
-    for _ in range(MAX_STEPS):
-        page = await queries.command(commands.LEASES, everywhere=True, count=True, after=after, limit=MAX_PAGE)
-        # This page has only totals by state. They suffice if all of its addresses lie in one subnet.
-        if page["next"] and (subnet_id := subnets.holding(after, page["next"])):
-            states[subnet_id].update(page["states"])
-        else:  # the last page, or one that spans subnets: fetch its rows, which cost ten times as much
-            page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=MAX_PAGE)
-            for row in page["leases"]:
-                states[subnets.id_at(row["address"])][row["state"]] += 1
-        if page["next"] is None:
-            break
-        after = page["next"]
-    return states
-
-
 async def _usage(queries: Queries) -> dict[int, list[int]]:
-    """Return the values of :data:`_COLUMNS` by subnet id. As in Kea, declined addresses count as assigned too."""
-
-    async def count() -> dict[int, list[int]]:
-        subnets = await Subnets.of(queries)
-        states = await _count_states(queries, subnets)
-        usage = {}
-        for subnet_id, row in subnets.rows.items():
-            declined = states[subnet_id]["declined"]
-            usage[subnet_id] = [row["size"], states[subnet_id]["leased"] + declined, declined]
-        return usage
-
-    return await queries.cached_scan(("kea-usage",), 0.0, count)
+    """Return the values of :data:`_COLUMNS` by subnet id. As in Kea, reserved and declined leases are assigned too."""
+    rows = (await Subnets.of(queries)).rows
+    return {subnet_id: [row["size"], row["used"] + row["fixed"], row["declined"]] for subnet_id, row in rows.items()}
 
 
 def _timestamp() -> str:

@@ -58,14 +58,6 @@ class Subnets:
         longest_prefix_first = (self._by_prefix.get((bits & mask, mask)) for mask in self._masks)
         return next(filter(None, longest_prefix_first), bits >> _ID_SHIFT)
 
-    def holding(self, first: str, last: str) -> int | None:
-        """Return the id of the subnet that has all addresses from ``first`` to ``last``, if there is one."""
-        subnet_id = self.id_at(first)
-        low = IPv4Address(first)
-        high = IPv4Address(last)
-        another_begins_between = any(low < each.network_address <= high for each in self.networks.values())
-        return subnet_id if not another_begins_between and subnet_id == self.id_at(last) else None
-
     def argument(self, arguments: Arguments) -> int:
         """Return the argument ``subnet-id``, which must be that of a subnet, or :data:`GLOBAL`."""
         subnet_id = u32_argument(arguments, "subnet-id")
