@@ -145,3 +145,12 @@ def test_the_list_keeps_its_place_and_is_true_after_a_crash(pair):
     wait_until(lambda: "held_s" in str(roof.json("ddhcpctl leases")), TIMEOUT_S, "the restarted server's records")
     expect(page.locator("#total")).to_have_text("105")
     assert states() == {"kept"}
+
+
+@pytest.mark.repetition
+def test_show_more_leads_to_the_first_new_subnet(pair):
+    _, roof, _, page = pair
+    merge(roof, "".join(f'[[subnet]]\nnetwork = "10.1.{number}.0/28"\n' for number in range(101)))
+    go(page, "subnets")
+    press(page, "Show more")
+    expect(page.locator("#subnets tbody tr").nth(100)).to_be_focused()

@@ -61,6 +61,23 @@ export function Loading({ data, error }) {
   return !data && html`<${Empty}>Loading…<//>`;
 }
 
+// The button below a long table. The focus goes to the first new row, since the button may vanish.
+export function ShowMore({ table, limit, total, onClick }) {
+  const firstNew = useRef(null);
+  useLayoutEffect(() => {
+    const row = firstNew.current && document.querySelectorAll(`#${table} tbody tr`)[firstNew.current];
+    if (!row) return;
+    firstNew.current = null;
+    row.tabIndex = -1;
+    row.focus();
+  });
+  function showMore() {
+    firstNew.current = limit;
+    onClick();
+  }
+  return total > limit && html`<button type="button" onClick=${showMore}>Show more</button>`;
+}
+
 // Text of the daemon, in which commands stand between backquotes.
 export const Prose = ({ text }) => plain(text).split("`").map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
 

@@ -3,7 +3,7 @@
 import { withQuery } from "../api.js";
 import { status, useData } from "../data.js";
 import { count, duration, nodeName, plain } from "../format.js";
-import { Empty, Loading, Panel, Pill, SortHeadings } from "../parts.js";
+import { Empty, Loading, Panel, Pill, ShowMore, SortHeadings } from "../parts.js";
 import { Remedy } from "../remedies.js";
 import { href, setQuery } from "../route.js";
 import { html, shared, useLayoutEffect, useState } from "../view.js";
@@ -74,7 +74,7 @@ export function AllNodes({ query }) {
       </div>
       <${Table} loaded=${loaded} query=${query} />
       ${total === 0 && html`<${Empty}>No node matches.<//>`}
-      ${total > limit && limit < MAX_ROWS && html`<button type="button" onClick=${() => setLimit(limit + PAGE)}>Show more</button>`}
+      <${ShowMore} table="nodes" limit=${limit} total=${Math.min(total, MAX_ROWS)} onClick=${() => setLimit(limit + PAGE)} />
       ${leftOut > 0 && html`<${Empty}>${count(leftOut)} more are not shown.<//>`}
     <//>`;
 }

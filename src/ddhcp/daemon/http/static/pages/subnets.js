@@ -3,7 +3,7 @@
 import { useData } from "../data.js";
 import { count, duration, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, removeEntry } from "../forms.js";
-import { Action, Empty, Facts, Head, Loading, Panel, percentUsed, Pill, Prose, Usage } from "../parts.js";
+import { Action, Empty, Facts, Head, Loading, Panel, percentUsed, Pill, Prose, ShowMore, Usage } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useState } from "../view.js";
 
@@ -90,7 +90,7 @@ export function Subnets({ query: { search = "" } }) {
         <span class="quiet">${loaded.data && count(found.length)}</span>
       </div>
       ${loaded.data ? html`<${SubnetTable} subnets=${found.slice(0, limit)} />` : html`<${Loading} ...${loaded} />`}
-      ${found.length > limit && html`<button type="button" onClick=${() => setLimit(limit + PAGE)}>Show more</button>`}
+      <${ShowMore} table="subnets" limit=${limit} total=${found.length} onClick=${() => setLimit(limit + PAGE)} />
     <//>
     ${loaded.data && html`<${OtherEntries} networks=${new Set(all.map(({ network }) => network))} />`}`;
 }
