@@ -260,16 +260,30 @@ def test_after_a_restart_only_a_single_server_knows_that_it_has_served_a_device(
     assert ("leased", names[-1]) in states_and_servers(lan.servers[-1])
 
 
+def counts(lan):
+    """Return the leases that all servers own, and what each says of the stored leases and the used addresses."""
+    statuses = [server.ask("status") for server in lan.servers]
+    shown = {each["redundancy"]["leases"] for each in statuses} | {each["addresses"]["used"] for each in statuses}
+    return {sum(each["leases"]["leased"] for each in statuses), *shown}
+
+
 @pytest.mark.parametrize("crashed", [0, 1])
-def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed):
+@pytest.mark.parametrize("down_s", [0, 30, 1500])
+def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed, down_s):
     lan.set_lease_time(300)
     for client in range(4):
         assert lan.boot(client, at=client % 2)
     lan.run_for(100)
     assert lan.renew_by_unicast(range(4), crashed) == {300}
     lan.run_for(100)
+    assert counts(lan) == {4}
     lan.kill(crashed)
     lan.run_for(300)
+    survivor = lan.servers[1 - crashed]
+    if down_s:
+        survivor.ask("peer-down", node=NAMES[crashed])
+        lan.run_for(down_s)
+        assert bool(survivor.ask("leases", state="expired")["leases"]) == (down_s > 300)
     lan.start(crashed)
     lan.manage_anew(crashed)
     for server in lan.servers:
@@ -278,8 +292,11 @@ def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed):
         assert not server.ask("latest-leases")["leases"]
         counted = server.ask("leases", everywhere=True, count=True)
         assert (counted["states"], counted["by_node"]) == ({"kept": 4}, {})
+    assert counts(lan) == {0}
+    assert lan.boot(9) not in [lan.held[client] for client in range(4)]
     assert lan.boot(1)
     assert "leased" in dict(states_and_servers(lan.servers[0]))
+    assert counts(lan) == {2}
 
 
 def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(lan):

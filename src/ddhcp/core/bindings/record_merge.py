@@ -94,6 +94,7 @@ class RecordMerger(Component):
             return True
         if senders_lead > 0:  # the sender's record is newer
             if ours is not None and self._wins_over_newer(ours, record, now):
+                ours.note_stored_ack()  # the sender has waited for its end, so the prolonged lease is only kept
                 # Keep the lease, and send it to all members under a generation above the sender's.
                 self._leases.set_version(record.address, record.generation, self._allocator_of(record))
                 self._publisher.publish(record.address, REAFFIRM, now)
@@ -270,6 +271,8 @@ class RecordMerger(Component):
             lease.place = sender
             lease.placed_at = LONG_AGO
         self._copy_details(lease, record, sender, now)
+        if record.shortened_s and not lease.last_ack_s:
+            lease.last_ack_at = LONG_AGO  # of a binding that has ended, so it must not hide the record's older ACK
         _copy_ack(lease, record, now)
         if state is LEASED:
             lease.cover(record.remaining_s, self._slack_s(record))

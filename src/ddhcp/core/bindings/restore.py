@@ -133,6 +133,7 @@ class Restorer(Component):
         if row.stamp == NO_STAMP:
             self._order.stamp(lease)
         if lease.state is LEASED:
+            lease.stored_end = row.expires_at
             lease.expires_at = row.latest_end(now)
             lease.granted_s = row.granted_s
             # Renewals that end by ``held_until`` need no write. If the row covers no further renewal, ``held_until``

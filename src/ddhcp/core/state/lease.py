@@ -73,6 +73,7 @@ class Lease:
     ``acked_s``: the length of that grant; 0 if the expiry has since been set in another way.
     ``last_ack_at``, ``last_ack_s``: the latest known ACK by any member, and its length or more; 0 if none is known.
     They are only shown to people, and are not stored.
+    ``stored_end``: the expiry in the row that a start has restored, before it was prolonged; else LONG_AGO.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
     ``placed_at``: when it renewed there. LONG_AGO if ``place`` is only an assumption: the store does not keep places,
     and a member's record does not name the node that has forwarded a renewal.
@@ -83,7 +84,7 @@ class Lease:
         "acked_s", "address", "awaits_return", "chaddr", "ending", "expires_at", "fqdn_flags", "granted_at",
         "granted_s", "has_returned", "held_until", "hostname", "identity", "ipv6", "is_pending", "is_unsent",
         "last_ack_at", "last_ack_s", "moved_at", "peer_stamps", "place", "placed_at", "relay_info", "renewed_at",
-        "scheduled_at", "since", "stamp", "state", "term_s",
+        "scheduled_at", "since", "stamp", "state", "stored_end", "term_s",
     )  # fmt: skip
 
     def __init__(self, address: Address, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
@@ -105,6 +106,7 @@ class Lease:
         self.peer_stamps = b""
         self.since: float | None = None
         self.renewed_at = self.granted_at = self.last_ack_at = self.moved_at = self.placed_at = LONG_AGO
+        self.stored_end = LONG_AGO
         self.place = SELF
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 
@@ -134,6 +136,11 @@ class Lease:
         if at >= self.last_ack_at or is_correction:
             self.last_ack_at = at
             self.last_ack_s = seconds
+
+    def note_stored_ack(self) -> None:
+        """Take the stored grant of a restored lease for its last ACK, unless a grant is known since the start."""
+        if self.stored_end > LONG_AGO and self.renewed_at == LONG_AGO:
+            self.note_ack(self.stored_end - self.granted_s, self.granted_s)
 
     def has_short_ack(self) -> bool:
         """Return whether the last ACK was for less than the term, so that some member may hold the address longer."""

@@ -420,6 +420,7 @@ class LeaseTable(FreeAddresses):
             lease.state = state
             lease.expires_at = expires_at
             lease.acked_s = 0
+            lease.stored_end = LONG_AGO
             lease.awaits_return = False
             lease.ending = NOT_ENDING
         if hostname and hostname != lease.hostname:

@@ -181,7 +181,7 @@ class Health:
         daemon, peers = survey.daemon, survey.peers
         pool = node.subnets.pool
         view = node.view()
-        totals = inspect.totals()
+        totals = inspect.listed_totals(now)
         registry = inspect.registry(now)
         usage = node.subnets.usage(now).values()
         available = survey.available
