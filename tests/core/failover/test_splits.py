@@ -162,6 +162,18 @@ def test_a_partner_that_has_declared_this_server_down_may_have_believed_its_clie
     assert lan.nodes[0].inspect.record(lan.held[roamer]).state == "kept"
 
 
+def test_a_host_that_has_got_its_address_on_both_sides_keeps_it_when_one_side_drops_the_reservation():
+    lan = site()
+    address = next(x for x in range(0x0A000081, 0x0A00009F) if lan.nodes[0].inspect.allocator(x) == b"")
+    lan.reconfigure(policy=Policy(reservations=(Reservation((mac(STRANGER),), address=address),)))
+    lan.run_for(130)
+    split(lan)
+    assert lan.boot(STRANGER, at=0) == lan.boot(STRANGER, at=1) == HOUR_S
+    lan.reconfigure([0], policy=Policy())
+    lan.keep_renewing([STRANGER], 2 * HOUR_S, at=1)
+    assert address not in {lan.held[each] for each in lan.arrive(SIZE, at=0)}
+
+
 # --- regulars ---------------------------------------------------------------------------------------
 
 
@@ -243,6 +255,24 @@ def test_peer_down_frees_the_addresses_of_absent_regulars_after_the_lead_time():
     assert returned not in {lan.held[each] for each in lan.arrive(2)}
     let_leases_end(lan)
     assert len(lan.arrive(SIZE)) >= SIZE - 2
+
+
+def test_a_moment_of_contact_does_not_show_that_a_lease_has_expired_at_the_partner():
+    lan = site()
+    (device,) = lan.arrive(1)
+    lan.run_for(300)
+    split(lan)
+    lan.keep_renewing([device], 2 * HOUR_S, at=1)
+    (partner,) = lan.nodes[0]._components.peers.partners.values()
+    lan.cut = lambda sender, receiver: not partner.has_failed
+    lan.run_for(140)
+    lan.partition()
+    assert lan.nodes[0].inspect.record(lan.held[device]).state == "kept"
+    assert lan.renew([device], at=1) == {HOUR_S}
+    lan.kill(1)
+    lan.declare_down(1, at=0)
+    let_leases_end(lan)
+    assert len(lan.arrive(SIZE)) == SIZE - 1
 
 
 def test_peer_down_waits_for_a_lease_that_expired_only_after_the_split():
