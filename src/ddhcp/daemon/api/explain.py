@@ -508,7 +508,8 @@ def describe_lease(inspect: Inspection, lease: StoredLease, address: str, who: s
             longest_s = MESH_PERIOD_S if inspect.is_mesh_node else KEPT_FOR_S
             return (
                 f"The lease of {address} to {who} expired {duration(-left_s)} ago. The address is kept for that "
-                f"device for up to {duration(longest_s)} from then, unless free addresses run short."
+                f"device for up to {duration(longest_s)} from then, unless free addresses run short while no server is "
+                "missing."
             )
         case "expired":
             return (
