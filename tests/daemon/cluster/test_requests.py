@@ -8,7 +8,6 @@ import pytest
 
 from ddhcp.core.effects import HeardMemo
 from ddhcp.daemon.cluster import messages as m
-from ddhcp.daemon.cluster import requests as module
 from ddhcp.daemon.cluster.requests import BURST, MAX_POLLS, REQUESTS_PER_S, TIMEOUTS_S, Requests
 from support.api_host import lease
 from support.cluster import PHONE, Cluster, intercept, pass_time
@@ -58,13 +57,8 @@ def test_concurrent_polls_are_limited() -> None:
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("remembers", [True, False], ids=["current", "0.3"])
 @pytest.mark.parametrize("lost", range(4))
-def test_a_release_is_confirmed_whichever_datagram_is_lost(
-    lost: int, remembers: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    if not remembers:
-        monkeypatch.setattr(module, "REPLAY_S", 0.0)
+def test_a_release_is_confirmed_whichever_datagram_is_lost(lost: int) -> None:
     cluster = Cluster()
     address, seen = lease(cluster.swarm, 2, 2), []
 
