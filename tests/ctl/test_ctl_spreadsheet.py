@@ -224,3 +224,15 @@ def test_client_identifiers_and_further_mac_addresses(text: str, identifiers: di
 
 def test_a_last_device_without_a_mac_address_is_no_footer() -> None:
     assert len(read_reservations(numbered("mac,client-id", "MAC,", ",0:1:2:3:4:5:6"), "f.csv").hosts) == 2
+
+
+@pytest.mark.parametrize("cell", ["02:00:5e:10:03:0", "02-00-5E-10-03-A", f"{MAC} 02:00:5e:10:03:0"])
+def test_a_mac_address_that_may_be_cut_off_is_refused(cell):
+    with pytest.raises(CtlError, match=r"row 2: .* may be cut off; write its last byte with two digits"):
+        read_reservations(f"mac,address\n{cell},{ADDRESS}".encode(), "f.csv")
+
+
+@pytest.mark.parametrize("cell", ["2:0:5e:10:3:0", "02:0:5e:10:3:00"])
+def test_a_mac_address_may_lack_its_leading_zeros(cell):
+    (host,) = read_reservations(f"mac,address\n{cell},{ADDRESS}".encode(), "f.csv").hosts
+    assert host["mac"] == "02:00:5e:10:03:00"
