@@ -61,6 +61,10 @@ def test_signing_out_ends_access_in_every_tab(switch):
         expect(draft).to_be_editable()
         draft.click()
         draft.fill("# a draft")
+        errors = []
+        plain.on("pageerror", lambda error: errors.append(str(error)))
+        press(plain, "Add reservation")
+        expect(plain.locator("#change")).to_be_visible()
 
         press(page, "Sign out")
         for tab in (page, plain, drafting):
@@ -68,6 +72,7 @@ def test_signing_out_ends_access_in_every_tab(switch):
             expect(sign_in_dialog(tab)).to_be_visible()
             expect(sign_in_dialog(tab).get_by_role("alert", include_hidden=True)).to_be_empty()
             expect(tab.locator("main")).to_be_empty()
+        assert errors == []
         drafting.get_by_label("Token").fill(link)
         press(drafting, "Sign in")
         expect(draft).to_have_value(re.compile("a draft"))

@@ -113,7 +113,7 @@ const ignoreDoubleClick = (event) => event.detail > 1 && event.preventDefault();
 function Change({ change }) {
   const { person, caller } = session.use();
   const [{ review, error, isBusy }, setState] = useState({});
-  const [asksForName] = useState(!person && !caller.named && !change.isImmediate);
+  const [asksForName] = useState(!person && !caller?.named && !change.isImmediate);
   const [form, outcome, latest, isEdited] = [useRef(), useRef(), useRef(0), useRef(false)];
   const isOpen = () => current.get() === change;
   const close = () => isOpen() && current.set(null);
