@@ -66,7 +66,9 @@ def test_a_router_on_a_leased_address_is_warned_of(cluster):
     address = lease(cluster.swarm, 1, 1, b"laptop")
     warning = f"router {address} is leased to laptop"
     assert warning in warnings(cluster, routers=address)
-    assert set_subnet(cluster, routers=[address], dry_run=True)["clients_affected"] == 1
+    of_subnet = set_subnet(cluster, routers=[address], dry_run=True)
+    assert of_subnet["clients_affected"] == 1
+    assert warning in " ".join(of_subnet["warnings"])
     cluster.run(0, "config-set", values={"routers": address})
     assert warning not in warnings(cluster, routers=f"{address}, 10.0.0.254")
 

@@ -118,8 +118,8 @@ class AffectedClients:
             self._has_leases = True
             if (lost := self._lost.judge(lease)) is not None:
                 self._add(lost)
-            elif self._lost.becomes_router(lease) and len(self._warnings) < MAX_NAMED:
-                name = self._name(LostLease(lease, None, is_certain=False))
+            if self._lost.becomes_router(lease) and len(self._warnings) < MAX_NAMED:
+                name = self._name(lost or LostLease(lease, None, is_certain=False))
                 cure = "unless that is the router, choose another address"
                 self._warnings.append(f"router {dotted(lease.address)} is leased to {name}; {cure}")
 

@@ -165,6 +165,9 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
     if address in node.held():
         because.append("An operator has excluded the address from leasing (ddhcpctl reserve).")
+    elif is_excluded and (running := _running(known)) is not None:
+        because.append("The address is reserved (server or router): no new client gets it.")
+        because.append(_describe_ipv4_lease(node, running, now))
     elif is_excluded:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif known is not None:
