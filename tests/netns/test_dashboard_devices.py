@@ -154,3 +154,26 @@ def test_show_more_leads_to_the_first_new_subnet(pair):
     go(page, "subnets")
     press(page, "Show more")
     expect(page.locator("#subnets tbody tr").nth(100)).to_be_focused()
+
+
+def test_deny_and_allow_cover_every_mac_address_of_a_reservation(pair):
+    switch, roof, _, page = pair
+    cable, wifi = client(1), client(2)
+    macs = [each.mac.hex(":") for each in (cable, wifi)]
+    merge(roof, f'reservation = [{{ mac = {macs}, hostname = "nas", address = "192.168.9.10" }}]')
+    assert switch.lease([cable])
+    go(page, "devices/nas")
+    change(page, "Deny")
+    assert [row["mac"].lower() for row in roof.json("ddhcpctl deny")["denied"]] == macs
+    change(page, "Allow")
+    assert roof.json("ddhcpctl deny")["denied"] == []
+
+
+def test_both_exports_name_the_label_of_a_device_without_a_reservation(pair):
+    _, roof, _, page = pair
+    roof.run(f"ddhcpctl label {ABSENT} TV")
+    named = f"the labels of devices without a reservation ({ABSENT})"
+    assert named in roof.run("ddhcpctl reserve --csv 2>&1").stdout
+    go(page, "devices")
+    press(page, "Export reservations")
+    expect(page.locator("#notice")).to_contain_text(named)

@@ -82,13 +82,14 @@ class Device:
     """What is known about one device.
 
     ``hosts`` has a row for each reserved address, with the fields of a lease. ``reserved_as``: the identifiers by which
-    its reservations match it.
+    its reservations match it. ``reserved_macs``: all MAC addresses that those list.
     """
 
     id: str
     leases: list[Object] = field(default_factory=list)
     hosts: list[Object] = field(default_factory=list)
     reserved_as: list[str] = field(default_factory=list)
+    reserved_macs: list[str] = field(default_factory=list)
     denial: Object | None = None
     refusal: Object | None = None
     unseen: Object | None = None  # the identifiers and the label of a device, beside any other rows
@@ -214,6 +215,7 @@ class Device:
             "state": self.state,
             "identifier": self.identifier(),
             "reserved_as": self.reserved_as,
+            "reserved_macs": list(dict.fromkeys(self.reserved_macs)),
             "refusal": self.refusal,
             "addresses": [each["address"] for each in self.addresses],
             "reserved": [each["address"] for each in self.hosts if each["address"]],
@@ -327,6 +329,7 @@ class Devices:
             mac = key if key in host["macs"] else None
             self._device(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
             self._device(key).reserved_as.append(identifier)
+            self._device(key).reserved_macs += host["macs"]
             # A refusal may be all else that is known of the device.
             for client_id in host["client_ids"]:
                 self._by_identifier.setdefault(client_ids.PREFIX + client_id, self._device(key))

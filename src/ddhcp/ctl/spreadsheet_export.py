@@ -23,10 +23,12 @@ _JOINERS = "\u200c\u200d"  # invisible, but part of Persian words and of emoji
 _Host = Mapping[str, Any]
 
 
-def write_reservations(file: TextIO, hosts: Iterable[_Host], families: Collection[int] = (4,)) -> list[str]:
+def write_reservations(
+    file: TextIO, hosts: Sequence[_Host], families: Collection[int] = (4,), *, labels: Mapping[str, str] | None = None
+) -> list[str]:
     """Write the ``hosts`` of the control command ``reservations``, with a row for each address of ``families``.
 
-    Return what was left out, for a warning.
+    Return what was left out, for a warning. ``labels``: those that are stored apart, by MAC address.
     """
     rows = []
     omitted: dict[str, list[str]] = defaultdict(list)  # the hosts, by what they lose
@@ -45,6 +47,9 @@ def write_reservations(file: TextIO, hosts: Iterable[_Host], families: Collectio
             rows += [cells | {"address": each} for each in ipv6]
         elif ipv6:
             omitted["IPv6 reservations, as not asked for"] += ipv6
+    reserved = {mac for host in hosts for mac in host["macs"]}
+    if unreserved := [mac for mac, label in (labels or {}).items() if label and mac not in reserved]:
+        omitted["the labels of devices without a reservation"] = unreserved
     used = {heading for row in rows for heading in row}
     options = sorted(heading for heading in used if heading.startswith(OPTION))
     headings = ["mac", "address", "name", *(each for each in _DETAILS if each in used), *options]

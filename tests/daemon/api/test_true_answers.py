@@ -310,3 +310,38 @@ def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(lan):
             assert "is kept for that device for up to 4d" in text
             assert "it is free" not in text
             assert "would be offered" not in text
+
+
+def test_all_mac_addresses_of_a_host_are_denied_in_one_change_that_the_preview_shows(lan):
+    server = lan.servers[0]
+    macs = [mac(number).hex(":") for number in (1, 2)]
+    configure(lan, f'reservation = [{{ mac = {json.dumps(macs)}, hostname = "nas" }}]')
+    assert all(map(lan.boot, (1, 2)))
+    for flags, denied in (((), 2), (("--remove",), 0)):
+        preview = server.json("deny", "nas", *flags, "--dry-run")
+        assert [change["key"] for change in preview["changes"]] == [f"deny {each}" for each in macs]
+        assert preview["clients_affected"] == denied
+        assert server.json("deny", "nas", *flags)["changes"] == preview["changes"]
+        assert len(server.json("deny")["denied"]) == denied
+
+
+def test_a_host_is_allowed_although_only_one_of_its_mac_addresses_is_denied(lan):
+    server = lan.servers[0]
+    first, second = (mac(number).hex(":") for number in (1, 2))
+    configure(lan, f'reservation = [{{ mac = ["{first}", "{second}"], hostname = "nas" }}]')
+    server.ctl("deny", second)
+    device = json.loads(server.http(f"/api/v1/devices/{first}"))["device"]
+    assert device["reserved_macs"] == [first.upper(), second.upper()]
+    server.http(f"/api/v1/denied/{first}?also={second}", "DELETE")
+    assert server.json("deny")["denied"] == []
+
+
+def test_a_routers_address_with_a_running_lease_is_not_called_never_leased(lan):
+    server = lan.servers[0]
+    assert lan.boot(1)
+    address = dotted(lan.held[1])
+    server.ctl("config", "set", f"routers={address}")
+    because = " ".join(said(server, address))
+    assert "never leased" not in because
+    assert "no new client gets it" in because
+    assert f"{address} is leased to" in because

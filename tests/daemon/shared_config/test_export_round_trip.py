@@ -152,3 +152,10 @@ def test_an_export_of_leases_moves_no_reservation(cluster, mac, name, address):
     assert sheet.is_of_leases
     sheet = sheet.without(hosts)
     assert ([host["address"] for host in sheet.hosts], sheet.ignored_rows) == (["10.0.3.8"], [2])
+
+
+def test_the_label_of_a_device_without_a_reservation_is_named(cluster):
+    hosts = configure(cluster, {"mac": PRINTER, "name": "Printer"})
+    labels = {PRINTER.upper(): "Printer", PHONE.upper(): "TV, big", "02:00:5E:10:00:71": ""}
+    omitted = write_reservations(io.StringIO(), hosts, labels=labels)
+    assert omitted == [f"the labels of devices without a reservation ({PHONE.upper()})"]

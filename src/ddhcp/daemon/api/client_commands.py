@@ -40,7 +40,14 @@ from .arguments import (
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
 from .delays import release_warning
 from .families import leasable_argument
-from .host_arguments import device_argument, host_argument, label_argument, reserved_argument, subnet_argument
+from .host_arguments import (
+    device_argument,
+    further_macs,
+    host_argument,
+    label_argument,
+    reserved_argument,
+    subnet_argument,
+)
 from .reservation_list import ReservationList
 
 if TYPE_CHECKING:
@@ -227,29 +234,41 @@ class ClientCommands:
         """Add a device to the shared deny list. A device without a MAC address gets a reservation with ``deny``."""
         mac, kind = device_argument(arguments)
         if kind != dhcp.HOST_MAC.name:
+            if further_macs(arguments):
+                raise RequestError('"also" needs a MAC address in "mac"; deny the identifier by itself')
             other_form = client_ids.other_form(arguments["mac"])
             host = edits.HostEdit(mac, None, "", kind=kind, values={"deny": True}, other_form=other_form)
             return self._config.change(lambda shared: self._reserve_with_labels(shared, [host], [None])[0], arguments)
-        key = DENY + mac.hex(":")
-        name = self._device_name(mac, arguments)
-        return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
+        names = {each: self._device_name(each, arguments) for each in (mac, *further_macs(arguments))}
+
+        def make(shared: RecordMap) -> Changes:
+            changes: dict[str, str | None] = {}
+            for each, name in names.items():
+                changes |= {DENY + each.hex(":"): "true", **labels.remember(shared, each, name)}
+            return changes
+
+        return self._config.change(make, arguments)
 
     def allow(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Remove a device from the shared deny list, and the ``deny`` from its reservations."""
-        mac, _ = device_argument(arguments)
+        macs = (device_argument(arguments)[0], *further_macs(arguments))
         current = self._config.manager.effective
-        key = DENY + mac.hex(":")
 
-        def make(shared: RecordMap) -> Changes:
+        def lift(shared: RecordMap, mac: bytes) -> Changes:
+            key = DENY + mac.hex(":")
             from_list: Changes = {key: None} if key in shared.values else {}
             return {**from_list, **edits.allow(self._entries_of(shared, mac), mac)}
 
-        if make(current.shared):
-            return self._config.change(make, arguments)
-        if mac in current.local[dhcp.DENY]:
-            source = current.local.source(dhcp.DENY)
-            raise RequestError(f"{mac_text(mac)} is denied by {source}; remove it there and reload", "conflict")
-        raise RequestError(f"{_subject(mac, None)} is not on the deny list", "not-found")
+        def make(shared: RecordMap) -> Changes:
+            return {key: value for mac in macs for key, value in lift(shared, mac).items()}
+
+        for mac in macs:
+            if mac in current.local[dhcp.DENY] and not lift(current.shared, mac):
+                source = current.local.source(dhcp.DENY)
+                raise RequestError(f"{mac_text(mac)} is denied by {source}; remove it there and reload", "conflict")
+        if not make(current.shared):
+            raise RequestError(f"{_subject(macs[0], None)} is not on the deny list", "not-found")
+        return self._config.change(make, arguments)
 
     def release(self, arguments: Arguments) -> Deferred[replies.Released]:
         """Release a lease on the node that holds it. Any ``mac``, ``client_id`` and ``duid`` must match the client."""

@@ -89,6 +89,7 @@ _PEER = {"node": string("Name, address or ID of the server", minLength=1, maxLen
 _SUBNET = string("Only the reservation in this subnet; a device can have one in each", examples=["10.0.5.0/24"])
 _DOCUMENT = {"toml": string(maxLength=MAX_REQUEST), "source": string("File name for error messages")}
 _FORM = string("The kind of entry", enum=list(FORMS))
+_ALSO = {"also": string("Further MAC addresses of the device, separated by commas", maxLength=4096, default="")}
 _DEVICE_NAME = {"device_name": string("The device's host name in a lease on another server")}
 _LISTED = {"limit": unsigned("Reservations to list in the reply", maximum=MAX_PAGE, default=MAX_PAGE)}
 
@@ -200,8 +201,8 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
         socket_only=_LISTED,
     ),
     commands.IMPORT_HOSTS: Declaration({"hosts": array(mapping("The arguments of reserve-host")), **_DEVICE_EDIT}),
-    commands.DENY: Declaration(DEVICE | _DEVICE_EDIT, socket_only=_DEVICE_NAME),
-    commands.ALLOW: Declaration(DEVICE | EDIT),
+    commands.DENY: Declaration(DEVICE | _ALSO | _DEVICE_EDIT, socket_only=_DEVICE_NAME),
+    commands.ALLOW: Declaration(DEVICE | _ALSO | EDIT),
     commands.SUBNETS: Declaration(),
     commands.SUBNET_SETTINGS: Declaration(_NETWORK, required=("network",)),
     commands.SET_SUBNET: Declaration(

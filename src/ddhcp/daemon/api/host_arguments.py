@@ -104,6 +104,12 @@ def device_argument(arguments: Arguments) -> tuple[bytes, str]:
     return mac_argument(arguments, "mac"), dhcp.HOST_MAC.name
 
 
+def further_macs(arguments: Arguments) -> list[bytes]:
+    """Read ``also`` of ``deny`` and ``allow``. It is text with commas, so that it fits into a query."""
+    given = arguments.get("also", "")
+    return [mac_argument({"also": each}, "also") for each in given.split(",")] if given else []
+
+
 def subnet_argument(arguments: Arguments) -> Network | None:
     """Read the argument ``subnet``, which selects one of a device's reservations."""
     given = string_argument(arguments, "subnet", MAX_SEARCH).strip()

@@ -49,6 +49,7 @@ _DEVICE = record(
     id=string('A MAC address that no other device uses; else "id:" and a client identifier, a DUID or an address'),
     identifier=mapping("The field of a reservation that matches this device and no other"),
     reserved_as=array(string(), "The identifiers or addresses by which its reservations are found"),
+    reserved_macs=array(string(), "All MAC addresses that its reservations list"),
     **dict.fromkeys(("mac", "duid", "label", "maker", "node"), nullable(string())),
     vendor=nullable(string('The maker, or "private address"')),
     hostname=nullable(string("Untrusted text")),

@@ -186,6 +186,16 @@ class Queries:
         async with self._listing_hosts:
             return await self._hosts(None)
 
+    async def labels_apart(self) -> dict[str, str]:
+        """Return the labels that are stored outside reservations, by MAC address."""
+        labels: dict[str, str] = {}
+        skip: int | None = 0
+        while skip is not None:
+            page = await self.command(commands.RESERVATIONS, skip=skip, labels=True, limit=ROWS_PER_STEP)
+            labels |= page["labels"]
+            skip = page["next"] if page["labels"] else None
+        return labels
+
     async def _hosts(self, about: str | None) -> list[replies.Host]:
         hosts = []
         skip: int | None = 0

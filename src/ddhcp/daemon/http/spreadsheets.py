@@ -32,8 +32,9 @@ async def import_hosts(queries: Queries, *, data: bytes, source: str, **edit: ob
 async def export_hosts(queries: Queries, *, family: str) -> Response:
     """Return the reservations that are in force on this node."""
     hosts = await queries.hosts()
+    labels = await queries.labels_apart()
     file = io.StringIO()
-    omitted = write_reservations(file, hosts, FAMILIES[family])
+    omitted = write_reservations(file, hosts, FAMILIES[family], labels=labels)
     return _csv(file, ", and ".join(omitted))
 
 

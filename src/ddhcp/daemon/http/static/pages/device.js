@@ -66,12 +66,20 @@ export async function reserve(device, { isFurther = false } = {}) {
 
 const DENIAL = "No server will grant or renew a lease for it. It can use its current address until that lease expires.";
 
+// A reservation serves each MAC address that it lists, so a denial must name them all.
+const withOtherMacs = (device, subject) => (isMac(subject) ? [...new Set([subject, ...device.reserved_macs])].join(", ") : subject);
+
+function denialRequest(method, subjects) {
+  const [first, ...others] = subjects.split(",").map((each) => each.trim());
+  return { method, path: `denied/${encodeURIComponent(first)}`, query: { also: others.join(",") } };
+}
+
 export const deny = (mac) => openChange({
   title: "Deny a device",
   help: DENIAL,
   fields: () => html`<${Input} label=${mac.startsWith("id:") ? "Client identifier" : "MAC address"} name="mac" defaultValue=${mac} required placeholder="02:00:5e:10:00:01" />`,
   isReady: Boolean(mac),
-  request: (data) => ({ method: "PUT", path: `denied/${encodeURIComponent(data.get("mac").trim())}` }),
+  request: (data) => denialRequest("PUT", data.get("mac")),
   action: "Deny",
   isDestructive: true,
   done: "Device denied.",
@@ -80,7 +88,7 @@ export const deny = (mac) => openChange({
 const allow = (device, subject) => openChange({
   title: `Allow ${deviceName(device)}`,
   help: "Lifts the device's denial on all servers.",
-  request: () => ({ method: "DELETE", path: `denied/${subject}` }),
+  request: () => denialRequest("DELETE", withOtherMacs(device, subject)),
   action: "Allow",
   done: "Device allowed.",
 });
@@ -256,7 +264,7 @@ function DenyOrAllow({ device, entries }) {
   if (denying) return button("Allow", () => setDenial(device, denying, "Allow"));
   if (device.state === "denied") return null;
   const called = entries.find(({ values }) => values.called);
-  return button("Deny", () => (called ? setDenial(device, called, "Deny") : deny(device.id)));
+  return button("Deny", () => (called ? setDenial(device, called, "Deny") : deny(withOtherMacs(device, device.id))));
 }
 
 // The history knows addresses, MAC addresses, DUIDs and host names, but no labels or client identifiers.
