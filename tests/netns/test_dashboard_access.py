@@ -62,9 +62,9 @@ def test_signing_out_ends_access_in_every_tab(switch):
         draft.click()
         draft.fill("# a draft")
         errors = []
-        plain.on("pageerror", lambda error: errors.append(str(error)))
-        press(plain, "Add reservation")
-        expect(plain.locator("#change")).to_be_visible()
+        drafting.on("pageerror", lambda error: errors.append(str(error)))
+        press(drafting, "Review")
+        expect(drafting.locator("#change")).to_be_visible()
 
         press(page, "Sign out")
         for tab in (page, plain, drafting):
