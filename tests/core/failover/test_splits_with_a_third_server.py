@@ -54,3 +54,12 @@ def test_a_survivor_reuses_its_addresses_once_the_third_server_is_down_too():
     served = len(lan.arrive(SIZE, at=0))
     lan.run_for(2 * LEASE_S)
     assert len(lan.arrive(SIZE, at=0)) == served > 0
+
+
+def test_a_third_server_does_not_declare_a_partner_down_for_the_other():
+    lan = Site()
+    roamers = lan.arrive(4, at=0)
+    lan.run_for(30)
+    lan.cut_off(1)
+    assert 0 not in lan.keep_renewing(roamers, LONG_S, at=1)
+    assert not {lan.held[each] for each in roamers} & {lan.held[each] for each in lan.arrive(SIZE, at=0)}
