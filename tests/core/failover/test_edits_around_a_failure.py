@@ -80,7 +80,8 @@ class History:
         self.times_s = {kind: rng.choice(TIMES_S) for kind in ("default", "class", "host")}
         kind, servers = LAYOUTS[layout]
         pool = Pool(0x0A000080, 25, 8)
-        self.lan = lan = kind(servers, seed=seed, pool=pool, lease_time_s=self.times_s["default"])
+        timer = {"peer_down_after_s": 2 * min(TIMES_S) + 100} if layout == "pair" else {}  # a mesh has one by default
+        self.lan = lan = kind(servers, seed=seed, pool=pool, lease_time_s=self.times_s["default"], **timer)
         self.unaware = set()  # the clients whose last ACK was lost
         self.clients = lan.arrive(12)
         free = sorted(set(ADDRESSES).difference(lan.held.values()))
