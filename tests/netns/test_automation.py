@@ -119,7 +119,7 @@ def boot(site, mac):
 
 
 def test_the_page_lists_the_commands():
-    table = "".join(re.findall(r"^\| .*", PAGE, re.MULTILINE))
+    table = "".join(re.findall(r"^\| .*", PAGE[PAGE.index("| subject | commands") :], re.MULTILINE))
     assert set(re.findall("`(.+?)`", table)) == {*READING, *CHANGING}
 
 

@@ -37,6 +37,8 @@ def test_a_shortened_lease_is_shown_with_its_end_and_then_as_expired(tmp_path, m
             lan.pass_time(wait_s)
             with visit(browser, f"http://127.0.0.1:{lan.servers[0].serve_http()}/#token={TOKEN}") as page:
                 go(page, "devices")
+                if state == "expired":
+                    page.get_by_label("Kind of devices").select_option("ended")
                 expect(device_row(page, address)).to_contain_text(re.compile(in_list))
                 expect(device_row(page, address).locator(".state")).to_have_text(state)
                 go(page, f"devices/{address}")

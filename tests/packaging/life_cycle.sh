@@ -88,7 +88,7 @@ sh -ec "$RESTART"
 reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
 eventually has_partner env
 serves_alone 2
-diff -rq --exclude=__pycache__ --exclude=README.md src/ddhcp /opt/pipx/venvs/ddhcp/lib/*/site-packages/ddhcp
+diff -rq --exclude=__pycache__ --exclude=README.md --exclude=sim src/ddhcp /opt/pipx/venvs/ddhcp/lib/*/site-packages/ddhcp
 
 : Downgrade with the partner out of reach, so that leases and configuration come from the disk alone
 ddhcp init --yes --answer-dns

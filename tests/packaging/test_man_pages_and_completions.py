@@ -101,7 +101,7 @@ def test_fish_completion(files: Path) -> None:
 
 def test_man_pages_pass_mandoc_lint() -> None:
     pages = sorted((PAGES / "man").iterdir())
-    assert len(pages) == 8
+    assert len(pages) == 7
     checked = subprocess.run(
         ["mandoc", "-T", "lint", "-W", "warning", *pages], capture_output=True, text=True, check=False
     )

@@ -29,4 +29,5 @@ def test_all_nodes_together_keep_less_of_a_departed_visitor_than_one_keeps_of_a_
     mesh = Mesh(Run("ours", 3, clients=10), pool_prefix_len=17, lease_s=LEASE_S, block_timeout_s=LEASE_S)
     mesh.start()
     before = bytes_after_visits(mesh, 25)  # until each node has filled its kept addresses, and reused them
-    assert bytes_after_visits(mesh, 10) - before < 10 * len(mesh.clients) * RUNNING_LEASE_BYTES
+    rounds = 40  # so many that it does not matter in which of them a hash table doubles
+    assert bytes_after_visits(mesh, rounds) - before < rounds * len(mesh.clients) * RUNNING_LEASE_BYTES
