@@ -81,12 +81,14 @@ def test_a_lost_pair_is_restored_on_other_hardware(switch: Switch, tmp_path: Pat
     assert restored["join_token"] == original["join_token"]
     assert "lost-store" in waits(spare)
     assert "answers on eth0: 192.168.1.4" in refusal(switch.host("twin", "192.168.1.5"), backup)
-    assert switch.lease([printer, *residents])
+    assert switch.lease([printer, *residents[:6]])
+    spare.run("until ddhcpctl retire cellar; do sleep 0.5; done")  # until then, that server may have the later leases
+    assert switch.lease(residents)
     assert [each.address for each in residents] == addresses
     assert not any(map(has_lost_lease, residents))
     assert wait_until(partial(resolve, "printer.home.arpa", "192.168.1.4"), TIMEOUT_S, "the name") == [int(RESERVED)]
 
-    spare.run("until ddhcpctl retire cellar; do sleep 0.5; done; ddhcpctl end-wait")
+    spare.run("ddhcpctl end-wait")
     assert switch.lease([newcomer])
     assert newcomer.address not in addresses
     assert not switch.lease([blocked], UNANSWERED_S)

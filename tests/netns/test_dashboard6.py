@@ -24,7 +24,7 @@ SUBNET = {
 IS_WHOLE = "x => x.scrollWidth <= x.clientWidth && x.scrollHeight <= x.clientHeight && x.clientWidth > 200"
 
 
-def test_a_shortened_lease_is_shown_with_its_end_and_then_as_expired(tmp_path, monkeypatch):
+def test_a_shortened_lease_is_shown_with_its_end_and_then_as_ended(tmp_path, monkeypatch):
     with contextlib.ExitStack() as resources:
         lan = ManagedLan6(tmp_path, monkeypatch, resources)
         assert lan.boot(1, at=0)
@@ -32,17 +32,17 @@ def test_a_shortened_lease_is_shown_with_its_end_and_then_as_expired(tmp_path, m
         lan.set_lease_time(240)
         assert lan.renew_by_unicast([1], 1) == {240}
         browser = resources.enter_context(chromium())
-        steps = ((10, "leased", r"3m \d+s left", r"3m \d+s left"), (240, "expired", "expired", r"ended \d+s ago"))
+        steps = ((10, "leased", r"3m \d+s left", r"leased.*3m \d+s left"), (240, "ended", "ago", r"ran out \d+s ago"))
         for wait_s, state, in_list, on_page in steps:
             lan.pass_time(wait_s)
             with visit(browser, f"http://127.0.0.1:{lan.servers[0].serve_http()}/#token={TOKEN}") as page:
                 go(page, "devices")
-                if state == "expired":
+                if state == "ended":
                     page.get_by_label("Kind of devices").select_option("ended")
                 expect(device_row(page, address)).to_contain_text(re.compile(in_list))
                 expect(device_row(page, address).locator(".state")).to_have_text(state)
                 go(page, f"devices/{address}")
-                expect(page.locator("#leases")).to_contain_text(re.compile(f"{state}.*{on_page}"))
+                expect(page.locator("main")).to_contain_text(re.compile(on_page))
 
 
 def test_a_device_has_one_row_for_both_families_and_its_prefix_is_managed(tmp_path, monkeypatch):
