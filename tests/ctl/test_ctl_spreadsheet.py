@@ -226,7 +226,7 @@ def test_a_last_device_without_a_mac_address_is_no_footer() -> None:
     assert len(read_reservations(numbered("mac,client-id", "MAC,", ",0:1:2:3:4:5:6"), "f.csv").hosts) == 2
 
 
-@pytest.mark.parametrize("cell", ["02:00:5e:10:03:0", "02-00-5E-10-03-A", f"{MAC} 02:00:5e:10:03:0"])
+@pytest.mark.parametrize("cell", ["02:00:5e:10:03:0", "02-00-5E-10-03-A", f"{MAC} 02:00:5e:10:03:0", "ac:de:48:10:22:"])
 def test_a_mac_address_that_may_be_cut_off_is_refused(cell):
     with pytest.raises(CtlError, match=r"row 2: .* may be cut off; write its last byte with two digits"):
         read_reservations(f"mac,address\n{cell},{ADDRESS}".encode(), "f.csv")
