@@ -312,7 +312,7 @@ def test_mixed_swarms_serve_their_clients() -> None:
 def test_the_shrinker_removes_irrelevant_faults_and_clients(failure: int) -> None:
     """Without a durable store a crash suffices, so all other faults and some clients are removed."""
     setup = SETUP.replaced(
-        nodes=1, clients=20, pool_prefix_len=28, acts_randomly=False, join_s=300.0,
+        nodes=1, clients=22, pool_prefix_len=28, acts_randomly=False, join_s=300.0,
         without=frozenset({"durable-store", "probing"}),
         faults=("crash", "loss", "duplication", "delay"), fault_rate=120.0, fault_length=0.05,
     )  # fmt: skip
@@ -322,7 +322,7 @@ def test_the_shrinker_removes_irrelevant_faults_and_clients(failure: int) -> Non
     assert shrunk is not None
     assert "I1" in shrunk.report.invariants()
     assert {fault.kind for fault in shrunk.faults} == {"crash"}
-    assert len(shrunk.clients) < 20  # most are needed to fill the pool
+    assert len(shrunk.clients) < 22  # most are needed to fill the pool
 
 
 @pytest.mark.slow
