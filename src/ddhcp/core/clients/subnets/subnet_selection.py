@@ -309,7 +309,7 @@ class SubnetSelector(Component):
         if scope not in self._demand.full:
             return True
         # No block is left to claim. The range's free addresses may still be on their way to this node.
-        if any(peer.is_unreachable for peer in self._peers.partners.values()):
+        if self._peers.is_any_partner_unreachable:
             return False
         runs = self._plan.blocks_of(scope)[:AWAITED_BLOCKS]
         blocks = [BlockIndex(index) for run in runs for index in run[:AWAITED_BLOCKS]]
