@@ -481,7 +481,7 @@ def test_no_value_breaks_a_setting(setting: Setting[object], value: object) -> N
 def test_every_setting_is_fully_documented(setting: Setting[object]) -> None:
     assert setting.help
     assert not setting.help.endswith(".")
-    assert setting.kind.describe()
+    assert setting.kind.description
     assert setting.table in schema.TABLES
     assert not setting.flags or setting.flag_help
     assert setting.default is not None or setting.default_text

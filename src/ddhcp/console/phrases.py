@@ -1,4 +1,4 @@
-"""Put counts and lists into messages."""
+"""Put counts, lists and untrusted text into messages."""
 
 from __future__ import annotations
 
@@ -16,3 +16,8 @@ def listed(names: Sequence[str], total: int = 0) -> str:
     """Join the first few names, and count the rest: "a, b, c, d and 3 more". ``total``: if ``names`` is only a part."""
     more = max(total, len(names)) - MAX_NAMED
     return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
+
+
+def printable(text: str) -> str:
+    """Replace control characters, so that the text is one line that is safe for a terminal."""
+    return "".join(char if char.isprintable() else "?" for char in text)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from ..console.phrases import printable
 from ..core import policy
 from ..settings.dhcp import MAX_NAMES
 from .conditions import (
@@ -32,7 +33,6 @@ from .conditions import (
     substitute,
 )  # fmt: skip
 from .options import VENDOR_CLASS
-from .report import printable
 from .toml_values import Table, match_value, option_key
 
 _MAX_NAME = 48  # characters of a generated name

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from ..console import wrapping
+from ..console.phrases import printable
 
 WIDTH = 78
 MAX_STATEMENT = 60  # characters quoted from a statement
@@ -89,8 +90,3 @@ def wrap(text: str, indent: str = "") -> list[str]:
     """Wrap a paragraph without breaking commands, paths or setting names."""
     lines = wrapping.wrap(printable(text), WIDTH - len(indent))
     return [indent + line for line in lines]
-
-
-def printable(text: str) -> str:
-    """Replace control characters, so that quoted input cannot leave a comment or drive the terminal."""
-    return "".join(char if char.isprintable() else "?" for char in text)

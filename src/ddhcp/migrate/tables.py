@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from ..console.phrases import printable
 from ..settings.labels import MAX_LENGTH
 from .model import Host, ImportModel
-from .report import printable
 from .rules import LeaseTimes
 from .toml_values import Table
 from .validation import is_name

@@ -12,12 +12,13 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import TypeVar
 
+from ..console.phrases import printable
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN, is_host_address
 from ..settings.dhcp import MAX_RESERVATIONS, MAX_SUBNETS
 from ..settings.labels import MAX_LENGTH
 from .conditions import ALWAYS, NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
 from .model import Host, ImportFailed, ImportModel, Range, Subnet, Subnet6, SubnetIndex
-from .report import Severity, printable
+from .report import Severity
 
 _RAPID_COMMIT = "rapid-commit"
 _NOTES_IN_ERROR = 5  # notes quoted if no subnet is left; they usually show why

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
+from ..console.phrases import printable
 from ..settings.dhcp import MAX_CLASSES, MAX_RESERVATIONS, MAX_SUBNETS
 from ..settings.value_types import toml, toml_key
 from . import ddns, name_resolution
@@ -27,7 +28,7 @@ from .ipv6.tables import Builder6
 from .model import Host, ImportFailed, ImportModel, Subnet, Subnet6
 from .option_inheritance import Levels4, Profile
 from .options import RELAY_AGENT
-from .report import Location, printable, report, wrap
+from .report import Location, report, wrap
 from .rules import TIMES, LeaseTimes
 from .tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table, label_table, reaches_dhcpv6
 from .toml_values import Table, profile_table

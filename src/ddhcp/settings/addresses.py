@@ -1,7 +1,6 @@
 """Value types for IP and MAC addresses, networks, ranges and byte strings, in all common notations.
 
-Each type follows ``value_types.ValueType``: ``read`` converts a TOML value, and ``parse`` the text of a flag. Both
-raise ``BadValue`` with a message that shows the right spelling. The IPv6 types are in ``addresses6.py``.
+A ``BadValue`` shows the right spelling. The IPv6 types are in ``addresses6.py``.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from ..console.addresses import read_ipv4 as read_ipv4
 from ..console.addresses import read_mac as read_mac
 from ..console.durations import whole_number
 from .addresses6 import is_ipv6
-from .value_types import MAX_EXCERPT, BadValue, excerpt
+from .value_types import MAX_EXCERPT, BadValue, Notation, ValueType, excerpt, require_text
 
 MAX_OCTETS = 255  # the maximum option length
 _NETMASK = re.compile(r"\s*/\s*|\s+netmask\s+|\s+", re.ASCII)  # between an address and its length or mask
@@ -35,57 +34,51 @@ ONLY_GLOBAL = (
 )
 
 
-class _Address:
-    metavar = "ADDRESS"
+class _Address(Notation[ipaddress.IPv4Address]):
+    what = "an IPv4 address"
+    sample = "10.0.0.1"
+    description = 'an IPv4 address, as "10.0.0.1"'
 
     def read(self, value: object) -> ipaddress.IPv4Address:
-        if not isinstance(value, str):
-            raise BadValue(f"{excerpt(value)} is not an IPv4 address; write it as 10.0.0.1")
-        return self.parse(value)
-
-    def parse(self, text: str) -> ipaddress.IPv4Address:
+        text = self._text(value)
         address = read_ipv4(text)
         if address is None:
             without_length = read_ipv4(text.partition("/")[0])
-            example = f"write {without_length} alone" if without_length is not None else "write it as 10.0.0.1"
+            example = f"write {without_length} alone" if without_length is not None else f"write it as {self.sample}"
             raise BadValue(f"{excerpt(text)} is not an IPv4 address; {example}")
         return address
-
-    def describe(self) -> str:
-        return 'an IPv4 address, as "10.0.0.1"'
 
 
 class _ReservedAddress(_Address):
     """The IPv4 part of a reservation's address. ``families.read_fields`` splits the IPv6 part off first."""
 
-    def describe(self) -> str:
-        return "an IPv4 address, an IPv6 address, or a list of both"
+    description = "an IPv4 address, an IPv6 address, or a list of both"
 
 
 class _Router(_Address):
-    def parse(self, text: str) -> ipaddress.IPv4Address:
+    def read(self, value: object) -> ipaddress.IPv4Address:
+        text = self._text(value)
         if is_ipv6(text):
             raise BadValue("DHCPv6 names no routers; remove it: clients learn them from router advertisements")
         if text == THIS_SERVER_WORD:
             raise BadValue(ONLY_GLOBAL)
-        return super().parse(text)
+        return super().read(text)
 
 
-class _Network:
+class _Network(Notation[ipaddress.IPv4Network]):
+    what = "a network"
+    sample = "10.0.0.0/16"
+    description = 'an IPv4 network, as "10.0.0.0/16"'
     metavar = "PREFIX/LEN"
 
     def read(self, value: object) -> ipaddress.IPv4Network:
-        if not isinstance(value, str):
-            raise BadValue(f"{excerpt(value)} is not a network; write it as 10.0.0.0/16")
-        return self.parse(value)
-
-    def parse(self, text: str) -> ipaddress.IPv4Network:
+        text = self._text(value)
         if is_ipv6(text):
             raise BadValue(f"{excerpt(text)} is not IPv4, like 10.0.0.0/16; an IPv6 network is a [[subnet]]")
         parts = _NETMASK.split(text.strip(), maxsplit=1) if len(text) <= MAX_EXCERPT else []
         address = read_ipv4(parts[0]) if parts else None
         if address is None:
-            raise BadValue(f"{excerpt(text)} is not a network; write it as 10.0.0.0/16")
+            raise self._bad(text)
         if len(parts) == 1:
             raise BadValue(f"{address} is an address; write a network with its length, as {_suggest_network(address)}")
         length = _parse_prefix_length(parts[1])
@@ -97,9 +90,6 @@ class _Network:
         if network.network_address != address:
             raise BadValue(f"{address}/{length} has host bits set; write {network}")
         return network
-
-    def describe(self) -> str:
-        return 'an IPv4 network, as "10.0.0.0/16"'
 
 
 def _parse_prefix_length(text: str) -> int | None:
@@ -123,41 +113,30 @@ def _suggest_network(address: ipaddress.IPv4Address) -> ipaddress.IPv4Network:
 class _NetworkOrAddress(_Network):
     """Setting type for an IPv4 network or a single address."""
 
-    def parse(self, text: str) -> ipaddress.IPv4Network:
+    description = 'an IPv4 network or address, as "10.0.0.0/24" or "10.0.0.1"'
+
+    def read(self, value: object) -> ipaddress.IPv4Network:
+        text = self._text(value)
         address = read_ipv4(text)
-        return ipaddress.IPv4Network(address) if address is not None else super().parse(text)
-
-    def describe(self) -> str:
-        return 'an IPv4 network or address, as "10.0.0.0/24" or "10.0.0.1"'
+        return ipaddress.IPv4Network(address) if address is not None else super().read(text)
 
 
-class _Mac:
-    metavar = "MAC"
+class _Mac(ValueType[bytes]):
+    description = 'a MAC address, as "02:00:5e:10:00:01"'
 
     def read(self, value: object) -> bytes:
         if not isinstance(value, str):
             raise BadValue(f"{excerpt(value)} is not a hardware address; write it as 02:00:5e:10:00:01, in quotes")
-        return self.parse(value)
-
-    def parse(self, text: str) -> bytes:
-        mac = read_mac(text)
-        if mac is None:
-            raise BadValue(f"{excerpt(text)} is not a hardware address; write it as 02:00:5e:10:00:01")
+        if (mac := read_mac(value)) is None:
+            raise BadValue(f"{excerpt(value)} is not a hardware address; write it as 02:00:5e:10:00:01")
         return mac
 
-    def describe(self) -> str:
-        return 'a MAC address, as "02:00:5e:10:00:01"'
 
-
-class _Octets:
-    metavar = "BYTES"
+class _Octets(ValueType[bytes]):
+    description = f'1 to {MAX_OCTETS} bytes in hexadecimal, as "01:02:0a", or "text:" and text'
 
     def read(self, value: object) -> bytes:
-        if not isinstance(value, str):
-            raise BadValue(f"{excerpt(value)} is not text; put it in quotes")
-        return self.parse(value)
-
-    def parse(self, text: str) -> bytes:
+        text = require_text(value)
         if text.startswith("text:"):
             data = text.removeprefix("text:").encode()
         else:
@@ -170,21 +149,18 @@ class _Octets:
             raise BadValue(f"has {len(data)} bytes; give 1 to {MAX_OCTETS}")
         return data
 
-    def describe(self) -> str:
-        return f'1 to {MAX_OCTETS} bytes in hexadecimal, as "01:02:0a", or "text:" and text'
-
 
 class _MacPrefix(_Octets):
     """Setting type for a MAC address prefix, optionally with trailing wildcards."""
 
-    def parse(self, text: str) -> bytes:
-        data = super().parse(_WILDCARDS.sub("", text.strip()))
+    description = f'1 to {MAC_SIZE} bytes in hexadecimal, as "00:15:65"'
+
+    def read(self, value: object) -> bytes:
+        text = require_text(value)
+        data = super().read(_WILDCARDS.sub("", text.strip()))
         if len(data) > MAC_SIZE:
             raise BadValue(f"has {len(data)} bytes; a hardware address has {MAC_SIZE}")
         return data
-
-    def describe(self) -> str:
-        return f'1 to {MAC_SIZE} bytes in hexadecimal, as "00:15:65"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,27 +174,23 @@ class AddressRange:
         return f"{self.first}-{self.last}"
 
 
-class _Range:
+class _Range(Notation[AddressRange]):
+    what = "a range"
+    sample = "10.0.0.10-10.0.0.99"
+    description = 'an address range, as "10.0.0.10-10.0.0.99"'
     metavar = "FIRST-LAST"
 
     def read(self, value: object) -> AddressRange:
-        if not isinstance(value, str):
-            raise BadValue(f"{excerpt(value)} is not a range; write it as 10.0.0.10-10.0.0.99")
-        return self.parse(value)
-
-    def parse(self, text: str) -> AddressRange:
+        text = self._text(value)
         if "/" in text:
-            network = NETWORK.parse(text)
+            network = NETWORK.read(text)
             return AddressRange(network[0], network[-1])
         match = _RANGE.fullmatch(text)
         if match is None:
-            raise BadValue(f"{excerpt(text)} is not a range; write it as 10.0.0.10-10.0.0.99")
-        first = ADDRESS.parse(match[1])
+            raise self._bad(text)
+        first = ADDRESS.read(match[1])
         last = match[2] if "." in match[2] else f"{str(first).rpartition('.')[0]}.{match[2]}"
-        return AddressRange(first, ADDRESS.parse(last))
-
-    def describe(self) -> str:
-        return 'an address range, as "10.0.0.10-10.0.0.99"'
+        return AddressRange(first, ADDRESS.read(last))
 
 
 ADDRESS = _Address()

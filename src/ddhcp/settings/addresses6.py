@@ -1,7 +1,6 @@
 """Value types for IPv6 addresses, prefixes, ranges and prefix pools, and for values of either family.
 
-Each type follows ``value_types.ValueType``. A provider may change a site's prefix, so the configuration can leave the
-prefix out:
+A provider may change a site's prefix, so the configuration can leave the prefix out:
 
 * A *followed* subnet is written ``::/64``, and takes its prefixes from the server's interface.
 * A *suffix*, such as ``::17``, is an address in such a subnet.
@@ -14,11 +13,11 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv6Address, IPv6Network
-from typing import Generic, TypeVar
+from typing import TypeVar
 
 from ..console.durations import whole_number
 from ..core.ipv6.prefix import ANY_LINK, BITS, Range6
-from .value_types import BadValue, Integer, OneOrMore, Text, ValueType, did_you_mean, excerpt
+from .value_types import BadValue, Integer, Notation, OneOrMore, Text, ValueType, did_you_mean, excerpt
 
 Four = TypeVar("Four")
 Six = TypeVar("Six")
@@ -75,27 +74,17 @@ def _require_leasable(first: int, shown: object) -> None:
             raise BadValue(f"{shown} is {what}; use a global prefix (2000::/3) or a unique local one (fd00::/8)")
 
 
-class _Text6:
-    """Base of the IPv6 types, which are all written as text. ``sample``: a valid value."""
-
-    what = sample = metavar = ""
-
+class _Notation6(Notation[Six]):
     def _text(self, value: object) -> str:
-        if not isinstance(value, str) or len(value) > _MAX_TEXT:
+        if isinstance(value, str) and len(value) > _MAX_TEXT:
             raise self._bad(value)
-        return value
-
-    def _bad(self, value: object) -> BadValue:
-        return BadValue(f"{excerpt(value)} is not {self.what}; write it as {self.sample}")
-
-    def describe(self) -> str:
-        return f'{self.what}, as "{self.sample}"'
+        return super()._text(value)
 
 
-class _Address6(_Text6):
+class _Address6(_Notation6[IPv6Address]):
     what = "an IPv6 address"
     sample = "2001:db8:1::17"
-    metavar = "ADDRESS"
+    description = f'{what}, as "{sample}"'
 
     def read(self, value: object) -> IPv6Address:
         text = self._text(value)
@@ -109,13 +98,11 @@ class _Address6(_Text6):
             raise BadValue(f"{excerpt(text)} is not {self.what}; write {address} alone")
         return address
 
-    parse = read
 
-
-class _Network6(_Text6):
+class _Network6(_Notation6[IPv6Network]):
     what = "an IPv6 prefix"
     sample = "2001:db8:1::/64"
-    metavar = "PREFIX/LEN"
+    description = f'{what}, as "{sample}"'
 
     def read(self, value: object) -> IPv6Network:
         network = self._network(self._text(value))
@@ -123,8 +110,6 @@ class _Network6(_Text6):
         if not MIN_LENGTH <= network.prefixlen < BITS:
             raise BadValue(f"{network} has a length outside {MIN_LENGTH} to {BITS - 1}; most networks are a /64")
         return network
-
-    parse = read
 
     def _network(self, text: str) -> IPv6Network:
         first, slash, rest = text.partition("/")
@@ -153,8 +138,6 @@ class _Subnet6(_Network6):
             raise BadValue(f"{network} is no prefix; write {FOLLOWED} to follow those of the interface")
         return super().read(value)
 
-    parse = read
-
 
 class _PoolPrefix(_Network6):
     """Setting type for the prefix of a pool. A *relative* prefix, such as ::/56, moves with the provider's prefix."""
@@ -167,8 +150,6 @@ class _PoolPrefix(_Network6):
             raise BadValue(f'{network} is no relative pool; write "::/56" for the /56 around the prefix of the link')
         return network
 
-    parse = read
-
 
 def _is_relative(network: IPv6Network) -> bool:
     """Return whether a pool's prefix leaves out the provider's part: its first ``MIN_WITHIN`` bits are zero."""
@@ -179,19 +160,18 @@ class _Source6(_Network6):
     """Setting type for an IPv6 prefix or a single address that messages come from, which may be link-local."""
 
     what = "an IPv6 prefix or address"
+    description = f'{what}, as "{_Network6.sample}"'
 
     def read(self, value: object) -> IPv6Network:
         text = self._text(value)
         address = read_ipv6(text)
         return IPv6Network(address) if address is not None else self._network(text)
 
-    parse = read
 
-
-class _Range6(_Text6):
+class _Range6(_Notation6[Range6]):
     what = "an IPv6 range"
     sample = "2001:db8:1::100-2001:db8:1::1ff"
-    metavar = "FIRST-LAST"
+    description = f'{what}, as "{sample}"'
 
     def read(self, value: object) -> Range6:
         text = self._text(value).strip()
@@ -208,8 +188,6 @@ class _Range6(_Text6):
             raise BadValue(f"range {excerpt(text)} ends before it begins; write the lower address first")
         return Range6(first, last)
 
-    parse = read
-
 
 @dataclass(frozen=True, slots=True)
 class PrefixPool:
@@ -221,10 +199,13 @@ class PrefixPool:
     within: int = 0  # the length of the provider's prefix, if ``prefix`` is relative to that
 
 
-class _PrefixPool:
+class _PrefixPool(ValueType[PrefixPool]):
     """Setting type for a pool of prefixes to delegate, which is written as a TOML table."""
 
-    metavar = "POOL"
+    description = (
+        "a table of `prefix`, the `length` of delegated prefixes, and optionally `only` (classes) and `within`"
+    )
+
     _SAMPLE = '{ prefix = "2001:db8:1000::/40", length = 56 }'
     _KEYS = ("prefix", "length", "only", "within")
 
@@ -265,31 +246,17 @@ class _PrefixPool:
             raise BadValue(f"the only /{length} contains the link itself; delegate longer prefixes", ("length",))
         return PrefixPool(prefix, length, only, within)
 
-    def parse(self, text: str) -> PrefixPool:
-        return self.read(text)
 
-    def describe(self) -> str:
-        return "a table of `prefix`, the `length` of delegated prefixes, and optionally `only` (classes) and `within`"
-
-
-class EitherFamily(Generic[Four, Six]):
+class EitherFamily(ValueType[Four | Six]):
     """Setting type for an IPv4 or IPv6 value."""
 
     def __init__(self, four: ValueType[Four], six: ValueType[Six]) -> None:
         self._four, self._six = four, six
         self.metavar = four.metavar
+        self.description = four.description.replace("IPv4", "IPv4 or IPv6")
 
     def read(self, value: object) -> Four | Six:
-        """Validate a value from the configuration file and convert it to the setting's type."""
         return self._six.read(value) if is_ipv6(value) else self._four.read(value)
-
-    def parse(self, text: str) -> Four | Six:
-        """Parse a command-line argument as the setting's value."""
-        return self.read(text)
-
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return self._four.describe().replace("IPv4", "IPv4 or IPv6")
 
 
 ADDRESS6 = _Address6()

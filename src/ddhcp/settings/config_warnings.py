@@ -19,8 +19,7 @@ from .families import is_inside
 from .options import IPV6_PART, Ambiguous
 from .options6 import DNS_SERVERS
 from .setting import Entry, Problem, Setting, Settings
-
-Place = tuple[str | int, ...]
+from .value_types import Place
 
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4
 SHORT_LEASE_S = 60  # a client retries a renewal no sooner (RFC 2131 4.4.5), so one lost packet ends a shorter lease

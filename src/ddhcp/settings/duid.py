@@ -5,15 +5,15 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 
 from .addresses import ADDRESS, OCTETS
-from .value_types import BadValue, excerpt
+from .value_types import BadValue, ValueType, excerpt
 
 # A DUID has a type code of 2 bytes, and 1 to 128 more bytes (RFC 8415 11.1).
 MIN_DUID = 3
 MAX_DUID = 130
 
 
-class _Duid:
-    metavar = "DUID"
+class _Duid(ValueType[bytes]):
+    description = f"{MIN_DUID} to {MAX_DUID} bytes in hexadecimal"
 
     def read(self, value: object) -> bytes:
         data = OCTETS.read(value)
@@ -21,15 +21,9 @@ class _Duid:
             raise BadValue(f"has {len(data)} bytes; a DUID has {MIN_DUID} to {MAX_DUID}")
         return data
 
-    def parse(self, text: str) -> bytes:
-        return self.read(text)
 
-    def describe(self) -> str:
-        return f"{MIN_DUID} to {MAX_DUID} bytes in hexadecimal"
-
-
-class _ServerIdentifier:
-    metavar = "SERVER"
+class _ServerIdentifier(ValueType[IPv4Address | bytes]):
+    description = "an IPv4 address, or a DUID in hexadecimal"
 
     def read(self, value: object) -> IPv4Address | bytes:
         text = str(value)
@@ -38,12 +32,6 @@ class _ServerIdentifier:
         # A DUID without colons is recognised by its type code, which always begins with a zero.
         is_duid = "." not in text and (":" in text or text.lstrip().startswith("0"))
         return DUID.read(value) if is_duid else ADDRESS.read(value)
-
-    def parse(self, text: str) -> IPv4Address | bytes:
-        return self.read(text)
-
-    def describe(self) -> str:
-        return "an IPv4 address, or a DUID in hexadecimal"
 
 
 DUID = _Duid()

@@ -4,45 +4,34 @@ from __future__ import annotations
 
 from ..console.durations import read_seconds
 from ..core.policy import INFINITE_LEASE_S
-from .value_types import BadValue, excerpt
+from .value_types import BadValue, ValueType, as_integer, excerpt
 
 _INFINITE_WORDS = ("infinite", "infinity", "forever", "never", "unlimited")
 _DAY_S = 86400
 
 
-class Seconds:
+class Seconds(ValueType[int]):
     """Setting type for a duration in whole seconds, as a number or as text with units."""
 
     metavar = "SECONDS"
 
     def __init__(self, low: int, high: int) -> None:
         self.low, self.high = low, high
+        self.description = f'{low} to {high} seconds, or text such as "5m"'
 
     def read(self, value: object) -> int:
-        """Validate a value from the configuration file and convert it to the setting's type."""
-        if isinstance(value, str):
-            return self.parse(value)
-        if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
-            raise BadValue(f'{excerpt(value)} is not a time; give a whole number of seconds, or text such as "5m"')
-        return self._checked(int(value))
-
-    def parse(self, text: str) -> int:
-        """Parse a command-line argument as the setting's value."""
-        if text.strip().lower() in _INFINITE_WORDS:
-            raise BadValue(f"{excerpt(text)} is not possible; the longest time is {self.high} seconds")
-        seconds = read_seconds(text)
+        if _is_infinite(value):
+            raise BadValue(f"{excerpt(value)} is not possible; the longest time is {self.high} seconds")
+        seconds = read_seconds(value) if isinstance(value, str) else as_integer(value)
         if seconds is None:
-            raise BadValue(f'{excerpt(text)} is not a time; give a whole number of seconds, or text such as "5m"')
-        return self._checked(seconds)
+            raise BadValue(f'{excerpt(value)} is not a time; give a whole number of seconds, or text such as "5m"')
+        if not self.low <= seconds <= self.high:
+            raise BadValue(f"{excerpt(seconds)} s is out of range; give {self.low} to {self.high} seconds")
+        return seconds
 
-    def _checked(self, value: int) -> int:
-        if not self.low <= value <= self.high:
-            raise BadValue(f"{excerpt(value)} s is out of range; give {self.low} to {self.high} seconds")
-        return value
 
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return f'{self.low} to {self.high} seconds, or text such as "5m"'
+def _is_infinite(value: object) -> bool:
+    return isinstance(value, str) and value.strip().lower() in _INFINITE_WORDS
 
 
 def require_unit(value: object) -> None:
@@ -57,11 +46,7 @@ class LeaseTime(Seconds):
 
     def __init__(self) -> None:
         super().__init__(1, INFINITE_LEASE_S)
+        self.description = 'seconds, or text such as "12h", "7d" or "infinite"'
 
-    def parse(self, text: str) -> int:
-        """Parse a command-line argument as the setting's value."""
-        return INFINITE_LEASE_S if text.strip().lower() in _INFINITE_WORDS else super().parse(text)
-
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return 'seconds, or text such as "12h", "7d" or "infinite"'
+    def read(self, value: object) -> int:
+        return INFINITE_LEASE_S if _is_infinite(value) else super().read(value)

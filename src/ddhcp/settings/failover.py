@@ -8,33 +8,24 @@ from __future__ import annotations
 from ..core.config import DEFAULT_LEAD_TIME_S, NEVER
 from .durations import Seconds
 from .setting import Setting, Settings
-from .value_types import BadValue
+from .value_types import BadValue, ValueType
 
 _KEYWORDS = {"auto": None, "never": NEVER}
 _TIMER = Seconds(30, 365 * 86400)  # at least twice the time that failure detection takes
 
 
-class _PeerDownTimer:
+class _PeerDownTimer(ValueType[int | str]):
     """Setting type for the delay until an unreachable peer is declared down: a duration, "auto" or "never"."""
 
-    metavar = "TIME"
+    description = f'"auto", "never", {_TIMER.description}'
 
     def read(self, value: object) -> int | str:
-        """Validate a value from the configuration file and convert it to the setting's type."""
         if isinstance(value, str) and (word := value.strip().lower()) in _KEYWORDS:
             return word
         try:
             return _TIMER.read(value)
         except BadValue as error:
             raise BadValue(f'{error}, or "auto" or "never"') from None
-
-    def parse(self, text: str) -> int | str:
-        """Parse a command-line argument as the setting's value."""
-        return self.read(text)
-
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return f'"auto", "never", {_TIMER.describe()}'
 
 
 LEAD_TIME = Setting(

@@ -18,7 +18,7 @@ from .addresses import AddressRange
 from .addresses6 import by_family, is_ipv6
 from .options import code_of, is_option
 from .setting import Setting, Settings
-from .value_types import BadValue
+from .value_types import BadValue, ValueType
 
 Read = Callable[[Setting[object], object, str], Any]
 """Converts a TOML value to a setting's type. The last argument is the key under which the value was written."""
@@ -104,18 +104,11 @@ def names_domain(option: str) -> bool:
     return not option.isdecimal() and is_option(option) and code_of(option) == OPT_DOMAIN_NAME
 
 
-class _SecondAddress:
+class _SecondAddress(ValueType[None]):
     """A value type that refuses everything, so that a second address of one family is reported like any bad value."""
-
-    metavar = ""
 
     def read(self, value: object) -> None:
         raise BadValue("takes one address of each family; write one [[reservation]] for each subnet")
-
-    parse = read
-
-    def describe(self) -> str:
-        return ""
 
 
 _SECOND_ADDRESS = Setting(dhcp.HOST_ADDRESS.key, _SecondAddress(), None, "")

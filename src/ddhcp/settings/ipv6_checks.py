@@ -21,10 +21,9 @@ from ..primitives.identifiers import Address
 from . import dhcp
 from .addresses6 import FOLLOWED
 from .setting import Entry, Ipv6Problem, Problem, Settings
+from .value_types import Place
 
 MAX_SUFFIXES = 16384  # the number of suffixes, multiplied by the number of subnets ::/64, since each applies in all
-
-Place = tuple[str | int, ...]
 
 
 class _Span(NamedTuple):

@@ -8,7 +8,7 @@ from typing import Final
 
 from .addresses import MAC
 from .setting import Setting
-from .value_types import BadValue, Text, excerpt
+from .value_types import BadValue, Text, ValueType, excerpt
 
 MAX_LENGTH: Final = 64  # characters
 # Control characters, and surrogates, which no file can hold.
@@ -25,8 +25,8 @@ def read_label(value: object) -> str:
     return label
 
 
-class _Labels:
-    metavar = "MAC=TEXT"
+class _Labels(ValueType[Mapping[bytes, str]]):
+    description = f"a table of MAC addresses and texts of up to {MAX_LENGTH} characters"
 
     def read(self, value: object) -> Mapping[bytes, str]:
         if not isinstance(value, dict):
@@ -42,13 +42,6 @@ class _Labels:
                 raise BadValue("this device has a label already", (name,))
             labels[mac] = label
         return {mac: label for mac, label in labels.items() if label}
-
-    def parse(self, text: str) -> Mapping[bytes, str]:
-        mac, _, label = text.partition("=")
-        return self.read({mac: label})
-
-    def describe(self) -> str:
-        return f"a table of MAC addresses and texts of up to {MAX_LENGTH} characters"
 
 
 LABELS: Setting[Mapping[bytes, str]] = Setting(

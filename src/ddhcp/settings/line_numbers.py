@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Mapping
 
-Place = tuple[str | int, ...]
+from .value_types import Place
 
 # The repeated groups are possessive, or the engine would take some 100 bytes for each character of a string.
 TOKEN = re.compile(

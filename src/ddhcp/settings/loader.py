@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from ..console.errors import SettingsError, StartError
+from ..console.phrases import printable
 from .bounded_read import read_bounded
 from .dhcp import RESERVATION
 from .families import read_fields
@@ -24,7 +25,7 @@ from .suggestions import misplaced_setting_hint, unknown_key_message
 from .text_files import NotText, decode
 from .toml_limits import FILE, Size, TooLarge, check_limits
 from .toml_syntax import syntax_hint
-from .value_types import BadValue, excerpt, toml_key
+from .value_types import BadValue, Place, excerpt, toml_key
 
 DEFAULT_PATH = Path("/etc/ddhcp/ddhcp.toml")
 MAX_FILE_BYTES = 16 << 20  # enough for 100,000 reservations
@@ -36,7 +37,6 @@ _ENTRIES_BY_NAME = {entries.name: entries for entries in ENTRIES}
 _AT_END = " (at end of document)"
 _AT_LINE = re.compile(r"(.*) \(at line ([0-9]+), column [0-9]+\)")
 
-Place = tuple[str | int, ...]
 T = TypeVar("T")
 
 
@@ -237,7 +237,7 @@ def _syntax_error(error: Exception, source: str, text: str) -> str:
 
 
 def _one_line(text: str) -> str:
-    return "".join(char if char.isprintable() else "?" for char in text)[:200]
+    return printable(text)[:200]
 
 
 def _format_problems(problems: Iterable[Problem], source: str, lines: Mapping[Place, int]) -> list[str]:

@@ -79,14 +79,6 @@ def parse_listen(text: str) -> tuple[str, int]:
     raise BadValue(f"{excerpt(text)} is not an address to listen on; write it as 10.0.0.2:1053 or [fd00::2]:1053")
 
 
-def _check_listen(text: str) -> None:
-    parse_listen(text)
-
-
-def _check_server(text: str) -> None:
-    parse_server(text)
-
-
 FILE: Setting[str | None] = Setting(
     "names.file", OUTPUT_PATH, None, "File to which the host names of all servers' clients are written", "none",
     example="/run/ddhcp/names/hosts", flags=("--hosts-file",),
@@ -99,7 +91,7 @@ DOMAIN: Setting[str | None] = Setting(
     flag_help="default domain for the hosts file, dynamic DNS and option 15", reloadable=True,
 )  # fmt: skip
 LISTEN: Setting[tuple[str, ...]] = Setting(
-    "names.listen", OneOrMore(Text("an IP address, optionally with :PORT", "ADDRESS", _check_listen), MAX_LISTEN), (),
+    "names.listen", OneOrMore(Text("an IP address, optionally with :PORT", "ADDRESS", parse_listen), MAX_LISTEN), (),
     "Where this server answers DNS queries for the names of all servers' clients; the default port is 53. "
     "0.0.0.0%INTERFACE stands for the current IPv4 addresses of that interface",
     "none: no queries are answered", example=f"10.0.0.2:{SUGGESTED_PORT}",
@@ -112,7 +104,7 @@ FORMAT = Setting(
     reloadable=True,
 )
 DDNS_SERVERS: Setting[tuple[str, ...]] = Setting(
-    "ddns.servers", OneOrMore(Text("a host, optionally with :PORT", "HOST", _check_server), MAX_SERVERS), (),
+    "ddns.servers", OneOrMore(Text("a host, optionally with :PORT", "HOST", parse_server), MAX_SERVERS), (),
     "Primary name servers for dynamic DNS. Each update goes to the first one that accepts it",
     "none: dynamic DNS is off", example=["10.0.0.53"], reloadable=True,
 )  # fmt: skip

@@ -17,7 +17,7 @@ from ..dhcp import BY_ENTERPRISE
 from ..dhcp.constants import OPT_RELAY_AGENT, RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
 from .addresses import MAX_OCTETS, OCTETS
 from .options import code_of
-from .value_types import BadValue, excerpt
+from .value_types import BadValue, ValueType, excerpt
 
 MAX_PATH = 3  # levels of sub-options: as many as an enterprise's nested options need
 ANY = "*"  # at either end of a value
@@ -27,10 +27,10 @@ _PORT_NAMES = {"circuit-id": RELAY_CIRCUIT_ID, "remote-id": RELAY_REMOTE_ID}
 Port = bytes | str  # an exact identifier, or one with wildcards as it was written
 
 
-class _SentOptions:
+class _SentOptions(ValueType[Mapping[str, list[object]]]):
     """Setting type for the DHCP option values that a client class matches, validated but kept as written."""
 
-    metavar = "OPTION"
+    description = "a table of options, or sub-options such as `175.19`, and values; `*` at either end is a wildcard"
 
     def read(self, value: object) -> Mapping[str, list[object]]:
         if not isinstance(value, dict):
@@ -43,29 +43,17 @@ class _SentOptions:
                 raise BadValue(str(error), (name,)) from None
         return values_by_option
 
-    def parse(self, text: str) -> Mapping[str, list[object]]:
-        raise BadValue(f"{excerpt(text)} can only be set in a file")
 
-    def describe(self) -> str:
-        return "a table of options, or sub-options such as `175.19`, and values; `*` at either end is a wildcard"
-
-
-class _Port:
+class _Port(ValueType[Port]):
     """Setting type for a relay agent's circuit or remote identifier in a client class."""
 
-    metavar = OCTETS.metavar
+    description = f"1 to {MAX_OCTETS} bytes in hexadecimal, or `text:` and text; `*` at either end is a wildcard"
 
     def read(self, value: object) -> Port:
-        return self.parse(value) if isinstance(value, str) else OCTETS.read(value)
-
-    def parse(self, text: str) -> Port:
-        if not _has_wildcard(text):
-            return OCTETS.parse(text)
-        _criterion(OPT_RELAY_AGENT, (RELAY_CIRCUIT_ID,), [text])  # only to validate the text
-        return text
-
-    def describe(self) -> str:
-        return f"1 to {MAX_OCTETS} bytes in hexadecimal, or `text:` and text; `*` at either end is a wildcard"
+        if not _has_wildcard(value):
+            return OCTETS.read(value)
+        _criterion(OPT_RELAY_AGENT, (RELAY_CIRCUIT_ID,), [value])  # only to validate the text
+        return value
 
 
 def _flattened(table: Mapping[str, object], levels: int) -> Iterator[tuple[str, list[object]]]:
@@ -171,14 +159,14 @@ def _pieces(text: str) -> tuple[int, tuple[tuple[int, bytes], ...]]:
     at = 0
     for part in text.removeprefix("hex:").split(ANY_BYTE):
         if digits := part.strip(":- "):
-            pieces.append((at, OCTETS.parse(digits)))
+            pieces.append((at, OCTETS.read(digits)))
             at += len(pieces[-1][1])
         at += 1  # the wildcard byte
     return size, tuple(pieces)
 
 
 def _bytes(text: str) -> bytes:
-    return OCTETS.parse(text) if text.startswith(_PREFIXES) else text.encode()
+    return OCTETS.read(text) if text.startswith(_PREFIXES) else text.encode()
 
 
 def _suboption_bytes(value: object) -> bytes:

@@ -17,15 +17,14 @@ from ..core.clients.subnets.network_options import addresses_in
 from ..core.policy import OWN_OPTIONS
 from ..dhcp import OPTIONS as DEFINITIONS
 from ..dhcp import Kind, option_code, option_text, unambiguous
-from ..dhcp.constants import OPT_DNS, OPT_ROUTER, OPT_SERVER_ID, THIS_SERVER
+from ..dhcp.constants import OPT_DNS, OPT_NTP_SERVERS, OPT_ROUTER, OPT_SERVER_ID, THIS_SERVER
 from .addresses import ONLY_GLOBAL, THIS_SERVER_WORD
 from .addresses6 import by_family, read_ipv6
-from .value_types import BadValue, excerpt
+from .value_types import BadValue, ValueType, excerpt
 
 MAX_OPTION_BYTES = 1024  # split as in RFC 3396; more would not fit into a reply
 MAX_OPTIONS = 1024  # in one table; each unknown name costs a search for a similar one
-OPT_NTP = 42
-DUAL_STACK = (OPT_DNS, OPT_NTP)  # these also take IPv6 addresses, for DHCPv6
+DUAL_STACK = (OPT_DNS, OPT_NTP_SERVERS)  # these also take IPv6 addresses, for DHCPv6
 # A table keeps those IPv6 addresses under the option's code plus this, so that each family is inherited on its own.
 IPV6_PART = 0x100
 # The server fills in ``OWN_OPTIONS`` itself. Two may still be given: the server identifier, and with ``-o`` the lease
@@ -57,32 +56,22 @@ def _marked(data: bytes, given: object) -> bytes:
     return marked
 
 
-class OptionTable:
+class OptionTable(ValueType[Mapping[int, bytes]]):
     """Setting type for a table of DHCP options, keyed by name or code."""
 
-    metavar = "OPTION"
+    description = "a table of option names and values"
 
     def __init__(self, *, is_global: bool) -> None:
         self._is_global = is_global
 
     def read(self, value: object) -> Mapping[int, bytes]:
-        """Convert a TOML table."""
         return read_table(value, _read_option if self._is_global else _read_own_option)
 
-    def parse(self, text: str) -> Mapping[int, bytes]:
-        """Convert the value of a ``-o`` flag."""
-        code, data = parse_option(text)
-        return {code: data}
 
-    def describe(self) -> str:
-        """Name the type for the reference."""
-        return "a table of option names and values"
-
-
-class _OptionName:
+class _OptionName(ValueType[int]):
     """Setting type for a DHCP option's name or number, converted to its code."""
 
-    metavar = "OPTION"
+    description = "an option name or code"
 
     def read(self, value: object) -> int:
         if isinstance(value, bool) or not isinstance(value, int | str):
@@ -90,12 +79,6 @@ class _OptionName:
         code = _code(value)
         _require_configurable(code, OWN_OPTIONS)
         return code
-
-    def parse(self, text: str) -> int:
-        return self.read(int(text) if text.isascii() and text.isdecimal() and len(text) <= 3 else text)
-
-    def describe(self) -> str:
-        return "an option name or code"
 
 
 def read_table(value: object, read_option: Callable[[str, object], dict[int, bytes]]) -> dict[int, bytes]:

@@ -10,11 +10,10 @@ from typing import Final
 
 from ..core.policy import OWN_OPTIONS6
 from ..dhcp import encode_option, format_option
-from ..dhcp.constants import OPT_DNS
-from .options import IPV6_PART, OPT_NTP, ipv6_addresses, read_table
-from .value_types import BadValue, excerpt
+from ..dhcp.constants import OPT_DNS, OPT_DOMAIN_SEARCH, OPT_NTP_SERVERS
+from .options import IPV6_PART, ipv6_addresses, read_table
+from .value_types import BadValue, ValueType, excerpt
 
-OPT_DOMAIN_SEARCH: Final = 119
 DNS_SERVERS: Final = 23
 SEARCH_LIST: Final = 24
 BOOT_URL: Final = 59
@@ -46,34 +45,24 @@ def _read_option(name: str, given: object) -> dict[int, bytes]:
         raise BadValue(str(error)) from None
 
 
-class _Options6:
+class _Options6(ValueType[Mapping[int, bytes]]):
     """Setting type for a table of DHCPv6 options, keyed by name or code."""
 
-    metavar = "OPTION"
+    description = "a table of DHCPv6 option names and values"
 
     def read(self, value: object) -> Mapping[int, bytes]:
         return read_table(value, _read_option)
 
-    parse = read
 
-    def describe(self) -> str:
-        return "a table of DHCPv6 option names and values"
-
-
-class _OptionName6:
+class _OptionName6(ValueType[int]):
     """Setting type for a DHCPv6 option's name or number, converted to its code."""
 
-    metavar = "OPTION"
+    description = "a DHCPv6 option name or code"
 
     def read(self, value: object) -> int:
         if isinstance(value, bool) or not isinstance(value, int | str):
             raise BadValue(f"{excerpt(value)} is not the name of an option")
         return code6_of(value)
-
-    parse = read
-
-    def describe(self) -> str:
-        return "a DHCPv6 option name or code"
 
 
 def option6_key(code: int) -> str:
@@ -109,7 +98,7 @@ def implied_by(options: Mapping[int, bytes]) -> dict[int, bytes]:
     implied = {}
     if (servers := _ipv6_part(options, OPT_DNS)) is not None:
         implied[DNS_SERVERS] = servers
-    if (servers := _ipv6_part(options, OPT_NTP)) is not None:
+    if (servers := _ipv6_part(options, OPT_NTP_SERVERS)) is not None:
         implied[_SNTP_SERVERS] = servers
         implied |= _read_option(str(_NTP_SERVERS), ipv6_addresses(servers)) if servers else {_NTP_SERVERS: b""}
     if OPT_DOMAIN_SEARCH in options:
@@ -119,7 +108,7 @@ def implied_by(options: Mapping[int, bytes]) -> dict[int, bytes]:
 
 def ipv6_servers(options6: Mapping[int, bytes]) -> dict[int, bytes]:
     """Reverse :func:`implied_by` for the DNS and NTP servers."""
-    pairs = ((OPT_DNS, DNS_SERVERS), (OPT_NTP, _SNTP_SERVERS))
+    pairs = ((OPT_DNS, DNS_SERVERS), (OPT_NTP_SERVERS, _SNTP_SERVERS))
     return {IPV6_PART | code: options6[code6] for code, code6 in pairs if options6.get(code6)}
 
 

@@ -18,7 +18,7 @@ from ..core import policy as core
 from ..core.errors import ConfigError
 from ..core.ipv6.prefix import ANY_LINK, Prefix, Range6
 from ..core.pool import Pool
-from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID, OPT_TFTP_SERVER
+from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_DOMAIN_SEARCH, OPT_SERVER_ID, OPT_TFTP_SERVER
 from ..primitives.identifiers import Address
 from . import dhcp, names, options6
 from .addresses import AddressRange
@@ -358,7 +358,7 @@ def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> di
 
     A DHCPv4 client without a search list uses its domain name in the same way.
     """
-    has_list = options6.OPT_DOMAIN_SEARCH in settings[dhcp.GLOBAL_OPTIONS]
+    has_list = OPT_DOMAIN_SEARCH in settings[dhcp.GLOBAL_OPTIONS]
     if has_list or options6.SEARCH_LIST in settings[dhcp.GLOBAL_OPTIONS6] or OPT_DOMAIN_NAME not in options:
         return {}
     return {options6.SEARCH_LIST: options6.search_list(OPT_DOMAIN_NAME, options[OPT_DOMAIN_NAME])}

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from ..console.phrases import printable
 from ..console.wrapping import wrap
 from ..core.clients.subnets.network_options import DEFAULT
 from ..core.views import NetworkView
@@ -58,7 +59,7 @@ def _comment(text: str) -> str:
 
 def _describe(setting: Setting[object]) -> str:
     """Describe a setting: purpose, type, default and whether it can be reloaded."""
-    text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}."
+    text = f"{setting.help}. Value: {setting.kind.description}. Default: {default_of(setting)}."
     return f"{text} (reload)" if setting.reloadable else text
 
 
@@ -91,7 +92,7 @@ def _example_entries(entries: Entries) -> str:
     rows = [f"{_comment(text)}\n#[[{entries.name}]]"]
     for setting in entries.settings:
         value = entries.example.get(setting.name, setting.example)
-        about = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}."
+        about = f"{setting.help}. Value: {setting.kind.description}. Default: {default_of(setting)}."
         if value is None:
             rows.append(_comment(f"{setting.name}: {about}"))
         else:
@@ -147,7 +148,7 @@ def _reference_table(settings: Iterable[Setting[object]], entries: Entries | Non
             meaning += f" *({scope.value})*"
         meaning += " *(restart)*" if needs_restart(setting) else ""
         default = "required" if entries and setting.name in entries.required else default_of(setting)
-        cells = (names, meaning, abbreviate(setting.kind.describe()), default)
+        cells = (names, meaning, abbreviate(setting.kind.description), default)
         rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
     return "\n".join(rows)
 
@@ -202,19 +203,19 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
             if value is None or (setting in UNSET_BY_DEFAULT and not settings.is_given(setting)):
                 yield f"#{setting.name} =  # {default_of(setting)}"
             else:
-                yield f"{setting.name} = {toml(to_toml_value(value))}  # {_one_line(settings.source(setting))}"
+                yield f"{setting.name} = {toml(to_toml_value(value))}  # {printable(settings.source(setting))}"
         if table == dhcp.GLOBAL_OPTIONS.key:
             options = settings[dhcp.GLOBAL_OPTIONS]
             for code in codes_in(options):
-                source = _one_line(settings.option_source(code))
+                source = printable(settings.option_source(code))
                 yield f"{_option_key(code)} = {toml(option_value(code, options))}  # {source}"
             yield from _defaults(networks)
         elif table == dhcp.GLOBAL_OPTIONS6.key:
             for name, given in options6_table(settings[dhcp.GLOBAL_OPTIONS6]).items():
-                yield f"{name} = {toml(given)}  # {_one_line(settings.source(dhcp.GLOBAL_OPTIONS6))}"
+                yield f"{name} = {toml(given)}  # {printable(settings.source(dhcp.GLOBAL_OPTIONS6))}"
         elif table == LABELS.key:
             for mac, label in settings[LABELS].items():
-                yield f"{toml(mac)} = {toml(label)}  # {_one_line(settings.source(LABELS))}"
+                yield f"{toml(mac)} = {toml(label)}  # {printable(settings.source(LABELS))}"
     for entries in ENTRIES:
         for entry in settings.all_of(entries):
             yield ""
@@ -229,12 +230,7 @@ def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
             if option.because.startswith(DEFAULT):
                 value = toml(option_value(code, {code: option.value}))
                 because = option.because.removeprefix(DEFAULT)
-                yield f"#{_option_key(code)} = {value}  # default on {_one_line(network.interface)}: {because}"
-
-
-def _one_line(source: str) -> str:
-    """Replace unprintable characters, so that a file or interface name fits in a one-line TOML comment."""
-    return "".join(char if char.isprintable() else "?" for char in source)
+                yield f"#{_option_key(code)} = {value}  # default on {printable(network.interface)}: {because}"
 
 
 def to_toml_table(values: Mapping[str, Any]) -> dict[str, object]:

@@ -16,8 +16,8 @@ from ..dhcp.constants import OPT_CLASSLESS_ROUTES, OPT_MS_CLASSLESS_ROUTES, OPT_
 from . import dhcp
 from .options import code_of, is_option
 from .setting import Entries, Problem, Settings
+from .value_types import Place
 
-Place = tuple[str | int, ...]
 # The options that name routers, each with the function that extracts their addresses.
 _GATEWAYS: Mapping[int, Callable[[bytes], Sequence[int]]] = {
     OPT_ROUTER: addresses_in, OPT_CLASSLESS_ROUTES: route_gateways, OPT_MS_CLASSLESS_ROUTES: route_gateways,

@@ -13,7 +13,7 @@ from itertools import compress, repeat
 from operator import attrgetter, contains
 from typing import Generic, Literal, TypeVar, cast
 
-from .value_types import BadValue, ValueType
+from .value_types import BadValue, Place, ValueType
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -60,7 +60,7 @@ class Entry:
     """One ``[[reservation]]``, ``[[class]]`` or ``[[subnet]]`` of the configuration: its values and key path."""
 
     values: Mapping[str, object]
-    place: tuple[str | int, ...]
+    place: Place
     is_shared: bool = False  # comes from the configuration that all servers share, not from this server's file
 
     def get(self, setting: Setting[T]) -> T:
@@ -111,7 +111,7 @@ class Settings:
         self.sources = dict(sources or {})
         self.entries = dict(entries or {})
         self.file = ""
-        self.lines: Mapping[tuple[str | int, ...], int] = {}
+        self.lines: Mapping[Place, int] = {}
 
     def __getitem__(self, setting: Setting[T]) -> T:
         return cast(T, self.given.get(setting.key, setting.default))
@@ -194,7 +194,7 @@ def _is_under(source: str, keys: set[str]) -> bool:
 class Problem(Exception):
     """A configuration error or warning. ``place``: the key path it concerns, if any."""
 
-    def __init__(self, reason: str, place: tuple[str | int, ...] = ()) -> None:
+    def __init__(self, reason: str, place: Place = ()) -> None:
         super().__init__(reason)
         self.place = place
 
@@ -203,7 +203,7 @@ class Ipv6Problem(Problem):
     """An error in the IPv6 part of a key or table, without which the rest would be valid."""
 
 
-def problems_of(error: BadValue, place: tuple[str | int, ...]) -> list[Problem]:
+def problems_of(error: BadValue, place: Place) -> list[Problem]:
     """Convert the errors in the setting at TOML path ``place`` to configuration problems."""
     return [Problem(str(each), (*place, *each.path)) for each in (error, *error.others)]
 

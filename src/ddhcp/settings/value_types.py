@@ -9,11 +9,14 @@ from __future__ import annotations
 import json
 import os
 import re
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, TypeVar
 
 from ..console.durations import whole_number
+from ..console.phrases import printable
 
+Place = tuple[str | int, ...]  # the path of a key, such as ("subnet", 0, "ranges")
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
@@ -30,31 +33,45 @@ class BadValue(ValueError):
     ``path``: keys and indices of the error within the value. ``others``: further errors in the same value.
     """
 
-    def __init__(self, reason: str, path: tuple[str | int, ...] = (), others: Sequence[BadValue] = ()) -> None:
+    def __init__(self, reason: str, path: Place = (), others: Sequence[BadValue] = ()) -> None:
         super().__init__(reason)
         self.path = path
         self.others = tuple(others)
 
 
-class ValueType(Protocol[T_co]):
-    """The type of a setting. ``metavar`` stands for the value in a usage text."""
+class ValueType(ABC, Generic[T_co]):
+    """The type of a setting."""
 
-    metavar: str
+    description: str  # the accepted values, for the documentation
+    metavar = "VALUE"  # stands for the value in a usage text
 
+    @abstractmethod
     def read(self, value: object) -> T_co:
         """Validate a TOML value and convert it to the setting's type. Raises :class:`BadValue`."""
 
     def parse(self, text: str) -> T_co:
-        """Parse a command-line argument as the setting's value. Raises :class:`BadValue`."""
+        """Like :meth:`read`, for a command-line argument. Most types take the same text as in a file."""
+        return self.read(text)
 
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
+
+class Notation(ValueType[T_co]):
+    """Base of the types that are always written as text, such as addresses. ``sample``: a valid value."""
+
+    what: str
+    sample: str
+
+    def _text(self, value: object) -> str:
+        if not isinstance(value, str):
+            raise self._bad(value)
+        return value
+
+    def _bad(self, value: object) -> BadValue:
+        return BadValue(f"{excerpt(value)} is not {self.what}; write it as {self.sample}")
 
 
 def excerpt(value: object) -> str:
     """Truncate and escape a user's value for an error message."""
-    text = toml(value) if isinstance(value, str | int | float | bool | list | dict) else str(value)
-    text = "".join(char if char.isprintable() else "?" for char in text)
+    text = printable(toml(value) if isinstance(value, str | int | float | bool | list | dict) else str(value))
     return text if len(text) <= MAX_EXCERPT else text[: MAX_EXCERPT - 3] + "..."
 
 
@@ -89,118 +106,85 @@ def toml_key(key: object) -> str:
     return text if re.fullmatch(r"[A-Za-z0-9_-]+", text) else toml(text)
 
 
-class _Boolean:
+class _Boolean(ValueType[bool]):
+    description = "true or false"
     metavar = "true|false"
 
     def read(self, value: object) -> bool:
-        if isinstance(value, str):
-            return self.parse(value)
-        if value not in (True, False):  # also accepts 1 and 0
+        meant = _BOOLEAN_WORDS.get(value.strip().lower()) if isinstance(value, str) else value
+        if meant not in (True, False):  # also accepts 1 and 0
             raise BadValue(f"{excerpt(value)} is neither true nor false")
-        return bool(value)
-
-    def parse(self, text: str) -> bool:
-        value = _BOOLEAN_WORDS.get(text.strip().lower())
-        if value is None:
-            raise BadValue(f"{excerpt(text)} is neither true nor false")
-        return value
-
-    def describe(self) -> str:
-        return "true or false"
+        return bool(meant)
 
 
-class Integer:
+def as_integer(value: object) -> int | None:
+    """Return a TOML number that has no fraction; None for anything else."""
+    if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
+        return None
+    return int(value)
+
+
+class Integer(ValueType[int]):
     """Setting type for an integer from ``low`` to ``high``, inclusive."""
-
-    metavar = "COUNT"
 
     def __init__(self, low: int, high: int, metavar: str = "COUNT") -> None:
         self.low = low
         self.high = high
         self.metavar = metavar
+        self.description = f"{low} to {high}"
 
     def read(self, value: object) -> int:
-        """Validate a value from the configuration file and convert it to the setting's type."""
-        if isinstance(value, str):
-            return self.parse(value)
-        if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
-            raise BadValue(f"{excerpt(value)} is not a whole number; {self._range()}")
-        return self._checked(int(value))
-
-    def parse(self, text: str) -> int:
-        """Parse a command-line argument as the setting's value."""
-        number = whole_number(text)
+        number = whole_number(value) if isinstance(value, str) else as_integer(value)
         if number is None:
-            raise BadValue(f"{excerpt(text)} is not a whole number; {self._range()}")
-        return self._checked(number)
-
-    def _checked(self, value: int) -> int:
-        if not self.low <= value <= self.high:
-            raise BadValue(f"{excerpt(value)} is out of range; {self._range()}")
-        return value
-
-    def _range(self) -> str:
-        return f"give {self.low} to {self.high}"
-
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return f"{self.low} to {self.high}"
+            raise BadValue(f"{excerpt(value)} is not a whole number; give {self.description}")
+        if not self.low <= number <= self.high:
+            raise BadValue(f"{excerpt(number)} is out of range; give {self.description}")
+        return number
 
 
-def _plain(number: float) -> str:
-    return str(int(number)) if number == int(number) else str(number)
-
-
-class Number:
+class Number(ValueType[float]):
     """Setting type for a real number from ``low`` to ``high``."""
-
-    metavar = "NUMBER"
 
     def __init__(self, low: float, high: float) -> None:
         self.low, self.high = low, high
+        self.description = f"{low:.10g} to {high:.10g}"
 
     def read(self, value: object) -> float:
-        """Validate a value from the configuration file and convert it to the setting's type."""
-        if isinstance(value, str):
-            return self.parse(value)
+        if isinstance(value, str) and _NUMBER.fullmatch(value.strip()):
+            value = float(value)
         if isinstance(value, bool) or not isinstance(value, int | float):
-            raise BadValue(f"{excerpt(value)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
+            raise BadValue(f"{excerpt(value)} is not a number; give {self.description}")
         if not self.low <= value <= self.high:  # also rejects NaN
-            raise BadValue(f"{excerpt(value)} is out of range; give {_plain(self.low)} to {_plain(self.high)}")
+            raise BadValue(f"{excerpt(value)} is out of range; give {self.description}")
         return float(value)
 
-    def parse(self, text: str) -> float:
-        """Parse a command-line argument as the setting's value."""
-        if not _NUMBER.fullmatch(text.strip()):
-            raise BadValue(f"{excerpt(text)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
-        return self.read(float(text))
 
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return f"{_plain(self.low)} to {_plain(self.high)}"
+def require_text(value: object) -> str:
+    """Return a TOML string. Raises :class:`BadValue` for any other value."""
+    if not isinstance(value, str):
+        raise BadValue(f"{excerpt(value)} is not text; put it in quotes")
+    return value
 
 
-class Text:
+class Text(ValueType[str]):
     """Setting type for a string, validated by ``check``, which raises :class:`BadValue`."""
 
     def __init__(
-        self, what: str = "text", metavar: str = "TEXT", check: Callable[[str], None] | None = None, empty: bool = False
+        self,
+        what: str = "text",
+        metavar: str = "TEXT",
+        check: Callable[[str], object] | None = None,
+        empty: bool = False,
     ) -> None:
-        self._what = what
+        self.description = what
         self.metavar = metavar
         self._check = check
         self._empty = empty
 
     def read(self, value: object) -> str:
-        """Validate a value from the configuration file and convert it to the setting's type."""
         if isinstance(value, int) and not isinstance(value, bool):
             value = str(value)  # a port, or a name of digits
-        if not isinstance(value, str):
-            raise BadValue(f"{excerpt(value)} is not text; put it in quotes")
-        return self.parse(value)
-
-    def parse(self, text: str) -> str:
-        """Parse a command-line argument as the setting's value."""
+        text = require_text(value)
         if not text and not self._empty:
             raise BadValue("is empty; leave it out instead")
         if len(text) > MAX_TEXT or "\0" in text:
@@ -209,46 +193,34 @@ class Text:
             self._check(text)
         return text
 
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return self._what
 
-
-class Choice:
+class Choice(ValueType[str]):
     """Setting type for one of a fixed set of keywords."""
 
     def __init__(self, *words: str, metavar: str = "") -> None:
         self.words = words
         self.metavar = metavar or "|".join(words)
+        self.description = f"{', '.join(words[:-1])} or {words[-1]}"
 
     def read(self, value: object) -> str:
-        """Validate a value from the configuration file and convert it to the setting's type."""
         if not isinstance(value, str):
             raise BadValue(f"{excerpt(value)} is not one of {', '.join(self.words)}")
-        return self.parse(value)
-
-    def parse(self, text: str) -> str:
-        """Parse a command-line argument as the setting's value."""
-        word = text.strip().lower().replace("_", "-")
+        word = value.strip().lower().replace("_", "-")
         if word not in self.words:
-            raise BadValue(f"{excerpt(text)} is not one of {', '.join(self.words)}{did_you_mean(text, self.words)}")
+            raise BadValue(f"{excerpt(value)} is not one of {', '.join(self.words)}{did_you_mean(value, self.words)}")
         return word
 
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return ", ".join(self.words[:-1]) + f" or {self.words[-1]}"
 
-
-class ListOf(Generic[T]):
+class ListOf(ValueType[tuple[T, ...]]):
     """Setting type for a list without duplicates; also accepts one value or a comma- or space-separated string."""
 
     def __init__(self, item: ValueType[T], most: int) -> None:
         self.item = item
         self.most = most
         self.metavar = item.metavar
+        self.description = f"a list, each {item.description}"
 
     def read(self, value: object) -> tuple[T, ...]:
-        """Validate a value from the configuration file and convert it to the setting's type."""
         if not isinstance(value, list):
             return self._read_text(value) if isinstance(value, str) else (self.item.read(value),)
         if len(value) > self.most:
@@ -274,21 +246,13 @@ class ListOf(Generic[T]):
                 raise
         return tuple(dict.fromkeys(self.item.read(part) for part in parts))
 
-    def parse(self, text: str) -> tuple[T, ...]:
-        """Parse one occurrence of a repeatable flag."""
-        return (self.item.parse(text),)
-
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return f"a list, each {self.item.describe()}"
-
 
 class OneOrMore(ListOf[T]):
     """Setting type for a list that usually has one value. Only its description differs from :class:`ListOf`."""
 
-    def describe(self) -> str:
-        """Describe the setting's accepted values for the documentation."""
-        return f"{self.item.describe()}, or a list of these"
+    def __init__(self, item: ValueType[T], most: int) -> None:
+        super().__init__(item, most)
+        self.description = f"{item.description}, or a list of these"
 
 
 def _check_interface(text: str) -> None:
@@ -305,14 +269,13 @@ class _PathText(Text):
 
     def read(self, value: object) -> str:
         text = super().read(value)
-        # ``parse`` has made a relative path absolute. In a file that is refused, since its meaning must not depend on
-        # where the daemon was started.
-        if text != value:
+        # In a file, a relative path is refused, since its meaning must not depend on where the daemon was started.
+        if self.parse(text) != value:
             raise BadValue(f"{excerpt(value)} is not a full path; begin it with /")
         return text
 
     def parse(self, text: str) -> str:
-        text = super().parse(text)
+        text = super().read(text)
         return text if text in self._words else os.path.abspath(text)
 
 

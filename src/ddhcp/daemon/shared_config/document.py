@@ -18,14 +18,14 @@ from typing import Any
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
 from ...settings.labels import LABELS
-from ...settings.line_numbers import Place, line_of
+from ...settings.line_numbers import line_of
 from ...settings.loader import InvalidSettings
 from ...settings.options import code_of
 from ...settings.options6 import code6_of, option6_key, options6_table
 from ...settings.render import to_toml_table, to_toml_value
 from ...settings.text_files import decode
 from ...settings.toml_limits import SHARED
-from ...settings.value_types import toml, toml_key
+from ...settings.value_types import Place, toml, toml_key
 from . import dual_stack, labels
 from .entries import DENY, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key, shared_fields, table_key, unused_key
 from .records import LABEL, ORDER, Values

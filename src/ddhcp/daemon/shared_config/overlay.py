@@ -28,6 +28,7 @@ from ...settings.loader import InvalidSettings
 from ...settings.options import code_of, is_option
 from ...settings.options6 import option6_key
 from ...settings.setting import Ipv6Problem, Problem
+from ...settings.value_types import Place
 from . import dual_stack, entries
 from .records import EMPTY, IPV6, RecordMap
 
@@ -42,7 +43,6 @@ _OPTION_KEYS: Final[Mapping[str, Callable[[int], str]]] = {
 
 Build = Callable[[Settings], NodeConfig]  # raises StartError if the settings are invalid on this host
 # The path of a setting in a TOML file, such as ("reservation", 3, "address"). The first two items name the table.
-Place = tuple[str | int, ...]
 Position = tuple[int, bool, str]  # see ``position_of``; the last item is the reservation's key
 
 

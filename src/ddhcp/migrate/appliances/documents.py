@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from ...console.phrases import printable
 from ..model import ImportFailed
-from ..report import Location, Severity, printable
+from ..report import Location, Severity
 from . import config_xml, routeros_leases, windows, xml_syntax
 from .context import Context
 from .routeros import RouterOs

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ..report import counted, printable, wrap
+from ...console.phrases import printable
+from ..report import counted, wrap
 from .comparison import PER_DEVICE, Change, Comparison, Group
 from .differences import ADDRESS, NEW_ANSWER, NO_ANSWER, STARTS_OVER
 

@@ -134,7 +134,7 @@ def _field(form: str, name: str, setting: Setting[object]) -> Answer:
         "name": name,
         "title": title_of(form, name),
         "help": setting.help + (_NO_SPLIT if is_matched_text(name) else ""),
-        "accepts": setting.kind.describe(),
+        "accepts": setting.kind.description,
         "default": _default_text(form, setting),
         "example": None if example is None else text_of(example),
         "choices": _choices(setting),
