@@ -17,6 +17,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from ddhcp.daemon.effect_runner import EffectRunner
+from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.store import database as store_module
 from ddhcp.store.committer import Committer
@@ -65,7 +66,8 @@ class Harness:
         self.logged: list[str] = []
         self.raised: list[Exception] = []
         self.runner = EffectRunner(
-            cast(Node, self.script), store, self.committer, log, None, self.counters, self.send, self.raised.append
+            cast(Node, self.script), store, self.committer, log, Hooks(None, log), self.counters, self.send,
+            self.raised.append,
         )  # fmt: skip
         self.fails = False
 

@@ -16,6 +16,7 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.effects import Effect, ForgetLease, Log, Stopped, StoreEffect
 from ddhcp.core.policy import Policy
+from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import make_handler
 from ddhcp.daemon.loop import Loop
@@ -82,7 +83,7 @@ def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> N
         store,
         server_interface="no-such-link",
         client_interfaces=["no-such-link"],
-        hooks=None,
+        hooks=Hooks(None, log),
         config=unstarted_manager(),
     )
     loop = Loop(parts)
@@ -104,7 +105,7 @@ def test_the_daemon_exits_when_the_store_writer_dies(tmp_path: Path) -> None:
     writer = Writer()
     parts = Parts(
         cast(Node, FailingNode(failures=0)), log, SqliteStore(tmp_path / "leases.sqlite"),
-        server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None,
+        server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=Hooks(None, log),
         config=unstarted_manager(), writer=writer,
     )  # fmt: skip
     loop = Loop(parts)
@@ -129,7 +130,7 @@ def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
     node = FailingNode(failures=0)
     parts = Parts(
         cast(Node, node), log, RecordingStore(), server_interface="no-such-link",
-        client_interfaces=["no-such-link"], hooks=None,
+        client_interfaces=["no-such-link"], hooks=Hooks(None, log),
         config=unstarted_manager(),
     )  # fmt: skip
     loop = Loop(parts)
@@ -143,7 +144,7 @@ def test_a_timer_that_was_set_between_two_surveys_runs(is_busy: bool, tmp_path: 
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     parts = Parts(
         cast(Node, FailingNode(failures=-1)), log, MemoryStore(), server_interface="no-such-link",
-        client_interfaces=["no-such-link"], hooks=None, config=unstarted_manager(),
+        client_interfaces=["no-such-link"], hooks=Hooks(None, log), config=unstarted_manager(),
     )  # fmt: skip
     loop = Loop(parts)
     always_ready, give_up = os.eventfd(1), BootTimer()
@@ -167,8 +168,8 @@ def test_interfaces_are_checked_in_the_iteration_that_brings_a_policy(tmp_path: 
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node, manager = Node(NodeConfig(Pool(0x0A000000, 24, 32)), random.Random(0)), unstarted_manager()
     parts = Parts(
-        node, log, MemoryStore(), server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None,
-        config=manager,
+        node, log, MemoryStore(), server_interface="no-such-link", client_interfaces=["no-such-link"],
+        hooks=Hooks(None, log), config=manager,
     )  # fmt: skip
     loop = Loop(parts)
     loop._links.rescan(boot_time())

@@ -15,26 +15,22 @@ import pytest
 from ddhcp.console.errors import SettingsError
 from ddhcp.daemon.cli import parse
 from ddhcp.daemon.core_config import node_config
-from ddhcp.daemon.hooks import parse_command
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.process.sd_notify import ServiceManager
-from ddhcp.daemon.reload import Change, Reloader, ReloadRunner
-from ddhcp.settings import Settings, dhcp, schema
+from ddhcp.daemon.reload import Change, Reloader, ReloadRunner, level_number
+from ddhcp.daemon.runtime.background_task import BackgroundTasks
+from ddhcp.daemon.runtime.exception_guard import Callback
+from ddhcp.settings import dhcp, schema
 
 NETWORK = IPv4Network("10.0.0.0/16")
 TIMEOUT_S = 30
-
-
-def hook(settings: Settings) -> list[str] | None:
-    command = settings[schema.HOOK]
-    return parse_command(command) if command is not None else None
 
 
 def reloader(path: Path, *flags: str) -> Reloader:
     invocation = parse(["-F", str(path), *flags])
     return Reloader(
         invocation.settings(), invocation.settings, make_config=lambda settings: node_config(settings, NETWORK),
-        make_hook=hook, make_handler=lambda settings: logging.NullHandler(),
+        make_handler=lambda settings: logging.NullHandler(),
     )  # fmt: skip
 
 
@@ -56,7 +52,7 @@ def test_reloadable_settings_are_applied_and_the_rest_reported(tmp_path: Path) -
     assert (change.config.lease_time_s, change.config.spare_leases) == (600, 7)
     assert change.config.pool.block_size == 16
     assert len(change.config.policy.reservations) == 1
-    assert change.log_level == logging.DEBUG
+    assert level_number(change.settings) == logging.DEBUG
     assert change.handler is None, "only the level changed"
     assert change.hook is not None
     service.accept(change)
@@ -152,11 +148,13 @@ def test_a_reload_does_not_block_the_event_loop(tmp_path: Path) -> None:
             ((key, _),) = selector.select(TIMEOUT_S)
             key.data(0.0)
 
+        def watch(descriptor: int, callback: Callback) -> None:
+            selector.register(descriptor, selectors.EVENT_READ, callback)
+
+        tasks = BackgroundTasks(watch, selector.unregister)  # type: ignore[arg-type]
         reloads = ReloadRunner(
             slow, EventLog(logging.NullHandler(), logging.INFO), ServiceManager({}),  # type: ignore[arg-type]
-            watch=lambda descriptor, callback: selector.register(descriptor, selectors.EVENT_READ, callback),  # type: ignore[arg-type, return-value]
-            unwatch=selector.unregister,  # type: ignore[arg-type]
-            apply=lambda change, now: applied.append(change.config.lease_time_s),
+            tasks.run, lambda change: applied.append(change.config.lease_time_s),
         )  # fmt: skip
         answers: list[object] = []
         path.write_text("[dhcp]\nlease-time = 600\n")

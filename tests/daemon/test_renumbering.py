@@ -18,6 +18,7 @@ from ddhcp.core import Node
 from ddhcp.daemon import start
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.health import lacking_subnets
+from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.links.interfaces import get_interface
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.background_task import BackgroundTasks
@@ -58,9 +59,10 @@ class Server:
         config = start._config(local, IPv4Network("192.168.1.0/24"), clients)
         manager = ConfigManager(local, ConfigFile(None), start._config_builder(local, config, clients))
         node = Node(replace(manager.effective.config, keys=KEYED.keys), random.Random(1))
+        log = EventLog(logging.NullHandler(), logging.INFO)
         self.parts = Parts(
-            node, EventLog(logging.NullHandler(), logging.INFO), MemoryStore(),
-            server_interface="lan0", client_interfaces=["lan0"], hooks=None, config=manager,
+            node, log, MemoryStore(),
+            server_interface="lan0", client_interfaces=["lan0"], hooks=Hooks(None, log), config=manager,
         )  # fmt: skip
         self.parts.feed_event(self.parts.stored.start_event())
         self.parts.links.rescan(boot_time())

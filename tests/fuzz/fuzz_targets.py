@@ -29,6 +29,7 @@ from ddhcp.daemon.control_socket.handler import ControlHandler
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.health.daemon_checks import DaemonState
+from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.daemon.wiring import build_api
@@ -151,7 +152,14 @@ class ControlTarget:
         counters = {"daemon.exceptions": 0}
         store = MemoryStore()
         self._effect_runner = EffectRunner(
-            segment.node, store, Committer(store), log, None, counters, lambda effect, now: None, report=_raise
+            segment.node,
+            store,
+            Committer(store),
+            log,
+            Hooks(None, log),
+            counters,
+            lambda effect, now: None,
+            report=_raise,
         )
         host = SimpleNamespace(
             shared_config=config_manager(segment.node, segment.feed),
@@ -163,15 +171,7 @@ class ControlTarget:
             reload=lambda dry_run: {},
         )
         api = build_api(segment.node, host, log.recent)
-        self._operator = ControlHandler(
-            segment.node,
-            log,
-            api,
-            feed=host.feed_event,
-            serves_clients=lambda: True,
-            counters=counters,
-            statistics=host.statistics,
-        )
+        self._operator = ControlHandler(segment.node, log, api, counters, serves_clients=lambda: True)
 
     def __call__(self, data: bytes) -> None:
         """Check that a control request round-trips, and gets a response or a one-line error."""

@@ -14,7 +14,8 @@ import pytest
 
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
-from ddhcp.daemon.registry import Etcd, EtcdError
+from ddhcp.daemon.registry.endpoint import EtcdError
+from ddhcp.daemon.registry.etcd import Etcd
 from ddhcp.testbed import layout
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run

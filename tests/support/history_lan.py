@@ -19,6 +19,7 @@ from ddhcp.core import events as e
 from ddhcp.daemon.cluster import dispatcher
 from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.history import backfill, query, recorder
+from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.loop import CLOCK_SET_WITHIN_S
 from ddhcp.daemon.runtime.deferred import Deferred, settled
@@ -88,8 +89,8 @@ class Daemon:
         self.committer = Committer(self.store)
         log = EventLog(logging.NullHandler(), logging.ERROR, self._clock)
         self.runner = EffectRunner(
-            node, self.store, self.committer, log, None, Counter(), lambda effect, now: lan.transmit(number, effect),
-            _reraise,
+            node, self.store, self.committer, log, Hooks(None, log), Counter(),
+            lambda effect, now: lan.transmit(number, effect), _reraise,
         )  # fmt: skip
         self.shared_config = config_manager(node, self.feed_event)
         api = build_api(node, self, log.recent, self._clock)

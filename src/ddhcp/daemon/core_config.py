@@ -30,7 +30,7 @@ from ..settings.policy import make_policy, policy_problems, pool_problems
 from ..settings.router_checks import router_problems
 from ..settings.setting import Problem
 from ..swarm import MAX_NAME_BYTES
-from .hooks import parse_command
+from .hooks.command import parse_command
 from .links.interfaces import Interface
 from .process.swarm_keys import KeySource, load_keys
 from .shared_config.readiness import awaits_subnet

@@ -20,7 +20,7 @@ from ..primitives.histogram import HANDLING_BOUNDS_S, Histogram
 from ..store.committer import Committer
 from ..store.database import Store
 from ..system.clock import boot_time
-from .hooks import Hooks
+from .hooks.runner import Hooks
 from .logs.event_log import EventLog
 
 ERROR_LOG_INTERVAL_S = 60.0  # between log lines about the same disk error
@@ -64,7 +64,7 @@ class EffectRunner(Outbox):
         store: Store,
         committer: Committer,
         log: EventLog,
-        hooks: Hooks | None,
+        hooks: Hooks,
         counters: MutableMapping[str, int],
         send: Callable[[f.Effect, float], None],
         report: Callable[[Exception], None],
@@ -126,13 +126,13 @@ class EffectRunner(Outbox):
 
     def tell(self, effect: f.Log) -> None:
         self._log.write(effect.level, effect.event, effect.fields)
-        if self._hooks is not None and self._hooks.command is not None:
+        if self._hooks.command is not None:
             self._hooks.call_for_event(effect.event, effect.fields)
 
     def call(self, effect: f.RunHook) -> None:
         for listener in self.listeners:
             listener(effect.arguments)
-        if self._hooks is not None and self._hooks.command is not None:
+        if self._hooks.command is not None:
             self._hooks.call(effect.arguments)
 
     def heard(self, effect: f.HeardMemo, now: float) -> None:

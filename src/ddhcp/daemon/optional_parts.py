@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..core import Node
@@ -21,7 +20,7 @@ from ..system.clock import boot_time
 from .api.commands import Api
 from .api.request_queue import RequestQueue
 from .effect_runner import EffectRunner
-from .hooks import Hooks
+from .hooks.runner import Hooks
 from .links.links import Links
 from .logs.event_log import EventLog
 from .names.exchange import NameExchange
@@ -31,7 +30,6 @@ from .runtime.timed_parts import TimedParts
 from .shared_config.manager import ConfigManager
 
 if TYPE_CHECKING:  # optional components are imported on first use
-    from ..settings.listen_address import ListenAddress
     from .alerts.new_devices import NewDevices
     from .alerts.service import Alerts
     from .http.access import Access
@@ -57,7 +55,7 @@ class OptionalParts:
         effect_runner: EffectRunner,
         links: Links,
         name_exchange: NameExchange,
-        hooks: Hooks | None,
+        hooks: Hooks,
         timed: TimedParts,
         watch: Callable[[int, Callback], None],
     ) -> None:
@@ -80,7 +78,6 @@ class OptionalParts:
         self._alerts: Alerts | None = None
         self._new_devices: NewDevices | None = None
         self.routes: PrefixRoutes | None = None
-        self._names_store: Path | None = None
         self.access: Access | None = None
 
     def start(self) -> None:
@@ -117,12 +114,16 @@ class OptionalParts:
 
         self._timed.add(deadline, run)
 
-    def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
+    def open_http(self, settings: Settings, access: Access) -> None:
         """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
+        from ..settings.listen_address import parse_listen
         from .http.own_names import OwnNames
         from .http.service import HttpServer
 
-        own_names = OwnNames(names, lambda: self._config.effective.settings, access.certificate_names)
+        listen = parse_listen(settings[schema.HTTP_LISTEN] or "")
+        own_names = OwnNames(
+            settings[schema.HTTP_NAMES], lambda: self._config.effective.settings, access.certificate_names
+        )
         request_queue = self._open_request_queue()
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
         http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=own_names, access=access)
@@ -130,20 +131,13 @@ class OptionalParts:
         self.access = access
         self._api.health.tokens = access.tokens
 
-    def open_names(self, config: NamesConfig | None, store: Path | None) -> None:
-        """Start publishing the clients' host names. Without ``config``, only remember ``store`` for a later start.
-
-        The names' state is persisted beside the lease store at ``store``. Raises
-        :class:`~ddhcp.console.errors.StartError`.
-        """
-        self._names_store = store
-        if config is None:
-            return
+    def open_names(self, config: NamesConfig) -> None:
+        """Start publishing the clients' host names. Raises :class:`~ddhcp.console.errors.StartError`."""
         from .names.service import NameService
 
         self._effect_runner.listeners.append(self._name_exchange.leases.note_hook)
         self.names = NameService(
-            config, self._node, self._name_exchange, store=store, request_queue=self._open_request_queue(),
+            config, self._node, self._name_exchange, store=self._store.path, request_queue=self._open_request_queue(),
             log=self._log, clock=boot_time,
         )  # fmt: skip
         self._timed.add(self.names.deadline, self.names.run)
@@ -153,7 +147,7 @@ class OptionalParts:
         if self.names is None and publishes_names(settings):
             from .names.config import NamesConfig
 
-            self.open_names(NamesConfig(), self._names_store)
+            self.open_names(NamesConfig())
         if self.names is not None:
             self.names.configure(settings)
             self.names.start()

@@ -9,16 +9,16 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
 from ..core import NodeConfig
 from ..settings import Entries, Settings, schema
+from .core_config import hook_command
 from .logs.event_log import EventLog
 from .process.sd_notify import ServiceManager
-from .runtime.background_task import BackgroundTask
 from .runtime.deferred import Deferred
-from .runtime.exception_guard import Callback
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -42,11 +42,6 @@ class Change:
     needs_restart: tuple[str, ...]
     warnings: list[str]
 
-    @property
-    def log_level(self) -> int:
-        """The lowest level to log."""
-        return level_number(self.settings)
-
 
 def level_number(settings: Settings) -> int:
     """Return the configured :mod:`logging` level."""
@@ -56,7 +51,7 @@ def level_number(settings: Settings) -> int:
 class Reloader:
     """Computes the change between the active settings and those that ``read()`` returns.
 
-    ``make_config``, ``make_hook`` and ``make_handler`` build components from settings, or raise StartError.
+    ``make_config`` and ``make_handler`` build components from settings, or raise StartError.
     ``require_startable`` raises StartError if a restart with the settings would fail. ``warnings()`` returns the
     warnings that the last result of ``make_config`` has and the active configuration has not.
     """
@@ -67,7 +62,6 @@ class Reloader:
         read: Callable[[], Settings],
         *,
         make_config: Callable[[Settings], NodeConfig],
-        make_hook: Callable[[Settings], list[str] | None],
         make_handler: Callable[[Settings], logging.Handler],
         require_startable: Callable[[Settings], None] = lambda settings: None,
         warnings: Callable[[], list[str]] = list,
@@ -75,7 +69,6 @@ class Reloader:
         self._settings = settings
         self._read = read
         self._make_config = make_config
-        self._make_hook = make_hook
         self._make_handler = make_handler
         self._require_startable = require_startable
         self._warnings = warnings
@@ -97,7 +90,7 @@ class Reloader:
         return Change(
             settings=settings,
             config=self._make_config(settings),
-            hook=self._make_hook(settings),
+            hook=hook_command(settings),
             handler=self._make_handler(settings) if needs_new_handler else None,
             applied=(*applied, *applied_tables),
             needs_restart=tuple(needs_restart),
@@ -112,7 +105,7 @@ class Reloader:
 class ReloadRunner:
     """Reloads the configuration in a thread, so that a large file does not delay clients.
 
-    ``watch`` and ``unwatch`` register descriptors with the loop, which then calls ``apply(change, now)``.
+    ``background`` runs a function in a thread. ``apply`` is then called in the event loop.
     """
 
     def __init__(
@@ -120,21 +113,16 @@ class ReloadRunner:
         reloader: Reloader | None,
         log: EventLog,
         service: ServiceManager,
-        *,
-        watch: Callable[[int, Callback], None],
-        unwatch: Callable[[int], None],
-        apply: Callable[[Change, float], None],
+        background: Callable[[Callable[[], Change]], Deferred[Change]],
+        apply: Callable[[Change], None],
     ) -> None:
         self._reloader = reloader
         self._log = log
         self._service = service
-        self._watch = watch
-        self._unwatch = unwatch
+        self._background = background
         self._apply = apply
-        self._task: BackgroundTask[Change] | None = None
-        self._current: Deferred[replies.Reloaded] = Deferred()
+        self._is_running = False
         self._next: Deferred[replies.Reloaded] | None = None  # requested during a running reload
-        self._is_dry_run = False
 
     def start(self, dry_run: bool = False) -> Deferred[replies.Reloaded]:
         """Start a configuration reload, whose result lists the applied settings. A ``dry_run`` applies none.
@@ -144,28 +132,26 @@ class ReloadRunner:
         """
         if self._reloader is None:
             raise ValueError("this daemon was started without a configuration file; restart it to change its options")
-        if self._task is not None:
+        if self._is_running:
             if dry_run:
                 raise ValueError("a reload is in progress; try again in a moment")
             self._next = self._next or Deferred()
             return self._next
         self._service.reloading()
-        self._current = Deferred()
-        self._is_dry_run = dry_run
-        self._task = BackgroundTask(self._reloader.prepare)
-        self._watch(self._task.fileno(), self._on_prepared)
-        return self._current
+        result: Deferred[replies.Reloaded] = Deferred()
+        prepared = self._background(self._reloader.prepare)
+        self._is_running = True
+        prepared.then(partial(self._on_prepared, result, dry_run))
+        return result
 
-    def _on_prepared(self, now: float) -> None:
-        assert self._task is not None
-        task = self._task
-        self._task = None
-        self._unwatch(task.fileno())
+    def _on_prepared(self, result: Deferred[replies.Reloaded], dry_run: bool, change: Change | Exception) -> None:
+        self._is_running = False
         answer: replies.Reloaded | Exception = RuntimeError("internal error; see the daemon's log")
         try:
-            change = task.result()
-            if not self._is_dry_run:
-                self._put_in_force(change, now)
+            if isinstance(change, Exception):
+                raise change
+            if not dry_run:
+                self._put_in_force(change)
             elif change.handler is not None:
                 change.handler.close()
             answer = {"applied": list(change.applied), "needs_restart": list(change.needs_restart)}
@@ -173,20 +159,20 @@ class ReloadRunner:
                 answer["warnings"] = change.warnings
         except StartError as error:
             lines = str(error).splitlines()
-            if not self._is_dry_run:
+            if not dry_run:
                 self._log.write(logging.ERROR, "reload-failed", {"because": lines[0], "problems": len(lines)})
             answer = ValueError("; ".join(lines))
         finally:
             self._service.ready()
-            self._current.settle(answer)
+            result.settle(answer)
             if self._next is not None:
                 following = self._next
                 self._next = None
                 self.start().then(following.settle)
 
-    def _put_in_force(self, change: Change, now: float) -> None:
+    def _put_in_force(self, change: Change) -> None:
         assert self._reloader is not None
-        self._apply(change, now)
+        self._apply(change)
         self._reloader.accept(change)
         fields = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
         self._log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})

@@ -33,7 +33,7 @@ from ..store.location import link_legacy_store, stored_pool
 from ..store.writer import make_writer
 from .cli import Invocation, default_store_path, parse, store_name
 from .core_config import hook_command, key_source, node_config, node_name, pool_network
-from .hooks import Hooks
+from .hooks.runner import Hooks
 from .kept_defaults import KeptDefaults
 from .links.client_link import open_at_start
 from .links.families import as_served, awaits_ipv6_subnet, is_ipv6_only
@@ -44,7 +44,6 @@ from .links.server_link import check_at_start
 from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
-from .optional_parts import OptionalParts
 from .process.daemonize import Daemonizer, PidFile, wait_for_termination
 from .process.late_modules import KeptModules
 from .process.memory import settle_heap
@@ -59,7 +58,9 @@ from .shared_config.storage import config_file
 from .wiring import Parts
 
 if TYPE_CHECKING:
-    from .registry import RegistryClient
+    from .http.access import Access
+    from .names.config import NamesConfig
+    from .registry.client import RegistryClient
 
 _DEFAULT_PID_FILE = "ddhcp.pid"
 
@@ -135,8 +136,8 @@ def _run(
     # Read what only root may be able to read.
     log = EventLog(_log_handler(settings), level_number(settings))
     service = ServiceManager()
-    open_names = _prepare_names(settings)
-    open_http = _prepare_http(settings)
+    names = _names_config(settings)
+    access = _http_access(settings)
     control = _control_path(settings)  # default paths follow the invoking user, even with --user
     store = _store_path(settings, config.pool)
     shared_file = config_file(settings, store)
@@ -161,12 +162,14 @@ def _run(
         if store is not None and not settings[schema.STORE_PATH]:
             link_legacy_store(store, store_name(settings))
         parts.warn_about_networks(shared.effective.settings)
-        parts.report_option_sources(shared.effective.settings)
+        parts.api.options.set_sources(shared.effective.settings.option_source)
 
         # Open the sockets.
         parts.open_control(control)
-        open_http(parts.optional)
-        open_names(parts.optional, store)
+        if access is not None:
+            parts.optional.open_http(settings, access)
+        if names is not None:
+            parts.optional.open_names(names)
         if server is not None:
             check_at_start(server)
         elif registry is None and not settings[schema.PEERS]:
@@ -221,31 +224,25 @@ def _on_ready(daemonizer: Daemonizer | None, service: ServiceManager) -> None:
     settle_heap()
 
 
-def _prepare_http(settings: Settings) -> Callable[[OptionalParts], None]:
-    """Read the HTTP tokens before dropping privileges, and return a function that starts the server."""
-    listen = settings[schema.HTTP_LISTEN]
-    if listen is None:
-        return lambda parts: None
-    from ..settings.listen_address import parse_listen
+def _http_access(settings: Settings) -> Access | None:
+    """Read the HTTP tokens, which may need full privileges; None without HTTP."""
+    if settings[schema.HTTP_LISTEN] is None:
+        return None
     from .http.access import load_access  # lazy, for faster startup
     from .http.service import require_libraries
 
     access = load_access(settings)
     require_libraries()
-    return lambda parts: parts.open_http(parse_listen(listen), settings[schema.HTTP_NAMES], access)
+    return access
 
 
-def _prepare_names(settings: Settings) -> Callable[[OptionalParts, Path | None], None]:
-    """Return a function that opens the host name publisher.
-
-    Its TSIG key is loaded now, with full privileges.
-    """
+def _names_config(settings: Settings) -> NamesConfig | None:
+    """Read the settings for host names with their TSIG key, which may need full privileges; None without any."""
     if not publishes_names(settings) and settings[DDNS_KEY_FILE] is None:
-        return lambda parts, store: parts.open_names(None, store)
+        return None
     from .names.config import names_config  # lazy, for less memory
 
-    names = names_config(settings)
-    return lambda parts, store: parts.open_names(names, store)
+    return names_config(settings)
 
 
 def _log_handler(settings: Settings) -> logging.Handler:
@@ -306,7 +303,6 @@ def _reloader(invocation: Invocation, settings: Settings, shared: ConfigManager)
         settings,
         invocation.settings,
         make_config=lambda new: _with_keys(new, shared.prepare_reload(new)),
-        make_hook=hook_command,
         make_handler=_log_handler,
         require_startable=require_startable,
         warnings=warnings,

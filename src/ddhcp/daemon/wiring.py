@@ -41,7 +41,7 @@ from .health.status import Health
 from .history.query import History
 from .history.recorder import HistoryRecorder
 from .history.registered_addresses import RegisteredAddresses
-from .hooks import Hooks
+from .hooks.runner import Hooks
 from .host_names import CurrentHostNames
 from .links.examination import Examination, Results
 from .links.families import as_served, is_ipv6_only
@@ -55,7 +55,7 @@ from .names.exchange import NameExchange
 from .names.leases import LocalLeases
 from .optional_parts import OptionalParts
 from .process.sd_notify import ServiceManager
-from .reload import Change, Reloader, ReloadRunner
+from .reload import Change, Reloader, ReloadRunner, level_number
 from .reply_details import log_reply
 from .runtime.background_task import BackgroundTasks
 from .runtime.deferred import Deferred
@@ -68,7 +68,7 @@ from .shared_config.readiness import awaits_subnet, lacks_policy
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
-    from .registry import RegistryClient
+    from .registry.client import RegistryClient
 
 STOP_TIMEOUT_S = 5.0  # for flushing leases to replicas and to the store
 
@@ -125,7 +125,7 @@ class Parts:
         *,
         server_interface: str,
         client_interfaces: Iterable[str],
-        hooks: Hooks | None,
+        hooks: Hooks,
         config: ConfigManager,
         reloader: Reloader | None = None,
         service: ServiceManager | None = None,
@@ -179,9 +179,7 @@ class Parts:
         self.effect_runner.transmit = self.links.send  # replaces the lambda above, to save a call for each datagram
 
         # The management side: reloads, API, messages to peers, history and health.
-        self.reloads = ReloadRunner(
-            reloader, log, self.service, watch=self.watch, unwatch=self.unwatch, apply=self._apply_change
-        )
+        self.reloads = ReloadRunner(reloader, log, self.service, tasks.run, self._apply_change)
         self._began_at = boot_time()
         self.api = build_api(node, self, log.recent)  # this object is the API's ``Host``
         self.cluster = self.api.cluster
@@ -227,8 +225,7 @@ class Parts:
         for part in (self.cluster, self._history, self.registered, self._groups, self.name_exchange.notices):
             self.timed.add(part.deadline, part.run)
         self.timed.add(self.links.deadline, self._rescan_if_due)
-        if hooks is not None:
-            self.timed.add(hooks.deadline, hooks.kill_overdue)
+        self.timed.add(hooks.deadline, hooks.kill_overdue)
         self.stop_by: float | None = None  # once a shutdown has begun: when the loop ends at the latest
         self.stop_reason = ""
 
@@ -244,13 +241,7 @@ class Parts:
     def open_control(self, path: Path) -> None:
         """Listen for control requests. Raises :class:`~ddhcp.console.errors.StartError`."""
         handler = ControlHandler(
-            self.node,
-            self.log,
-            self.api,
-            feed=self.feed_event,
-            serves_clients=lambda: bool(self.links.client_names),
-            counters=self._counters,
-            statistics=self.statistics,
+            self.node, self.log, self.api, self._counters, serves_clients=lambda: bool(self.links.client_names)
         )
         self._control = ControlSocket(path, self.selector, handler.answer)
         self.timed.add(self._control.deadline, self._control.close_overdue)
@@ -306,7 +297,7 @@ class Parts:
         """The node's counters and the daemon's own."""
         dropped = {
             "daemon.answers_dropped": self.committer.dropped,
-            "daemon.hooks_dropped": self.hooks.dropped if self.hooks is not None else 0,
+            "daemon.hooks_dropped": self.hooks.dropped,
         }
         names = self.optional.names.statistics() if self.optional.names is not None else {}
         return self.node.statistics() | self._counters | dropped | names
@@ -341,8 +332,8 @@ class Parts:
             was_store_corrupt=self._was_store_corrupt,
             history_loss=self._history_loss if boot_time() < self._history_lost_at + REPLACED_WITHIN_S else None,
             uptime_s=boot_time() - self._began_at,
-            hooks_dropped=self.hooks.dropped_recently() if self.hooks is not None else 0,
-            hook_error=self.hooks.error if self.hooks is not None else None,
+            hooks_dropped=self.hooks.dropped_recently(),
+            hook_error=self.hooks.error,
             ddns_error=names.ddns.error if names is not None else None,
             ddns_backlog=names.ddns.backlog if names is not None else 0,
             held_back={} if self.links.auto is None else self.links.auto.held_back(),
@@ -375,10 +366,6 @@ class Parts:
 
     # --- passing settings to the parts ----------------------------------------------------------
 
-    def report_option_sources(self, settings: Settings) -> None:
-        """Pass the source (flag or file line) of each DHCP option to the API."""
-        self.api.options.set_sources(settings.option_source)
-
     def warn_about_networks(self, settings: Settings) -> None:
         """Log each warning about the configured routers and client interfaces once."""
         problems = network_warnings(settings, self.node.config, interfaces_with_ipv4(schema.ipv4_interfaces(settings)))
@@ -401,7 +388,7 @@ class Parts:
     def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
         """Pass new settings to the node, and to the parts that follow both local and shared settings."""
         if config.options != self.node.config.options:
-            self.report_option_sources(settings)
+            self.api.options.set_sources(settings.option_source)
         # First, or the core would take the network of an interface that has just lost its subnet for one to lease.
         self.links.withdraw(partial(awaits_subnet, settings, config.policy), now)
         self.effect_runner.feed(e.Reconfigure(on_batman(config, settings) if self.peers.is_on_batman else config), now)
@@ -410,19 +397,19 @@ class Parts:
         self.optional.configure_names(settings)
         self.optional.configure_new_devices(settings)
 
-    def _apply_change(self, change: Change, now: float) -> None:
+    def _apply_change(self, change: Change) -> None:
         """Apply a reloaded configuration."""
+        now = boot_time()
         self.shared_config.finish_reload()
         keys = self.cluster.rotation.configure(change.config.keys)
         self._reconfigure(self.shared_config.effective.settings, replace(change.config, keys=keys), now)
         self.cluster.shares_leases = schema.shares_clients(change.settings)
-        if self.hooks is not None:
-            self.hooks.command = change.hook
-            self.hooks.events = frozenset(change.settings[schema.HOOK_EVENTS])
+        self.hooks.command = change.hook
+        self.hooks.events = frozenset(change.settings[schema.HOOK_EVENTS])
         if change.handler is not None:
             self.log.redirect(change.handler)
         if schema.LOG_LEVEL.key in change.applied:
-            self.log.level = change.log_level
+            self.log.level = level_number(change.settings)
         self.peers.name_peers(change.settings[schema.PEERS], now)
         self.optional.configure_alerts(change.settings)
         self._configure_interfaces(change.settings)

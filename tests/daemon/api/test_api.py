@@ -6,7 +6,6 @@ import contextlib
 import logging
 import random
 import time
-from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import IPv4Address
 
@@ -505,15 +504,13 @@ def test_event_values_are_converted_to_json_types_and_truncated(host: Host) -> N
     assert abs(event["time"] - time.time()) < 60
 
 
-def test_a_listener_gets_every_event_until_it_unsubscribes() -> None:
+def test_a_listener_gets_every_event() -> None:
     recent = RecentEvents()
     heard: list[int] = []
-    listener: Callable[[], None] = lambda: heard.append(recent.latest)  # noqa: E731
-    recent.listen(listener)
+    recent.on_event = lambda: heard.append(recent.latest)
     recent.add(logging.INFO, "one")
-    recent.unlisten(listener)
     recent.add(logging.INFO, "two")
-    assert heard == [1]
+    assert heard == [1, 2]
 
 
 def test_reservations_are_paginated_and_found_by_name(host: Host) -> None:

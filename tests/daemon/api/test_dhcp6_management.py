@@ -22,7 +22,7 @@ from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Reservation
 from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.daemon.cluster import messages as m
-from ddhcp.daemon.hooks import Hooks
+from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.http.routes import ENDPOINTS, PREFIX
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.dhcp import Message

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from ddhcp.console.errors import StartError
-from ddhcp.daemon.hooks import Hooks, parse_command
+from ddhcp.daemon.hooks.command import parse_command
 from ddhcp.daemon.hooks.queue import MAX_LOW_PRIORITY, MAX_QUEUED
-from ddhcp.daemon.hooks.runner import MAX_RUN_S, MAX_RUNNING, MAX_RUNNING_AT_STOP
+from ddhcp.daemon.hooks.runner import MAX_RUN_S, MAX_RUNNING, MAX_RUNNING_AT_STOP, Hooks
 from ddhcp.daemon.logs.catalogue import EVENTS as LOG_EVENTS
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import EventFormatter

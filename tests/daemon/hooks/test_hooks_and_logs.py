@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from ddhcp.console.errors import StartError
-from ddhcp.daemon.hooks import Hooks, parse_command
+from ddhcp.daemon.hooks.command import parse_command
 from ddhcp.daemon.hooks.queue import MAX_QUEUED
-from ddhcp.daemon.hooks.runner import MAX_RUN_S, MAX_RUNNING
+from ddhcp.daemon.hooks.runner import MAX_RUN_S, MAX_RUNNING, Hooks
 from ddhcp.daemon.logs.event_log import MAX_ITEMS, MAX_LINES_PER_EVENT, EventLog
 from ddhcp.daemon.logs.setup import make_handler
 from ddhcp.system.clock import boot_time

@@ -393,7 +393,7 @@ def test_idle_connections_neither_block_requests_nor_exhaust_descriptors(server:
         assert ask(server, "/healthz")[0] == 200
         ours = len(os.listdir("/proc/self/fd")) - before - 4 * MAX_CONNECTIONS
         assert ours <= MAX_CONNECTIONS + BACKLOG
-    assert [event.name for event in daemon.log.recent.last(100)] == ["http-serving"]
+    assert [event.name for event in daemon.log.recent.after(0, 100)[0]] == ["http-serving"]
 
 
 def test_the_unix_socket_is_private_and_removed_on_close(serve: Serve, tmp_path: Path) -> None:
@@ -460,7 +460,7 @@ def test_malformed_and_aborted_requests_are_not_logged(
     while 'http_requests_total{status="400"} 2' not in ask(server, "/metrics")[1]:
         pass
     assert capfd.readouterr().err == ""
-    assert [event.name for event in daemon.log.recent.last(100)] == ["http-serving"]
+    assert [event.name for event in daemon.log.recent.after(0, 100)[0]] == ["http-serving"]
 
 
 # --- read access --------------------------------------------------------------------------------------------

@@ -450,7 +450,7 @@ def test_an_unwritable_hosts_file_is_logged_once(
     heard = threading.Event()
     daemon.request_queue.call_soon(heard.set)  # runs after the queued log calls
     assert heard.wait(TIMEOUT_S)
-    assert [event.name for event in daemon.log.recent.last(10)] == ["names-failed"]
+    assert [event.name for event in daemon.log.recent.after(0, 10)[0]] == ["names-failed"]
     assert names.error == "No such file or directory"
     (tmp_path / "missing").mkdir()
     names.publish()

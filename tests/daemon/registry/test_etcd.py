@@ -17,8 +17,8 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
 from ddhcp.core.effects import AskRegistry
-from ddhcp.daemon.registry import Etcd, EtcdError
-from ddhcp.daemon.registry.etcd import KeyRange
+from ddhcp.daemon.registry.endpoint import EtcdError
+from ddhcp.daemon.registry.etcd import Etcd, KeyRange
 from ddhcp.daemon.registry.node_address import parse_address
 from ddhcp.daemon.registry.session import Session
 from ddhcp.settings import Settings, combine, parse

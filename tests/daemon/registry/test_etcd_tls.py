@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.registry import EtcdError, factory
+from ddhcp.daemon.registry import factory
+from ddhcp.daemon.registry.endpoint import EtcdError
 from ddhcp.settings import Settings, combine, parse
 
 pytestmark = pytest.mark.needs("openssl")

@@ -27,7 +27,7 @@ from ..health.findings import FINDINGS
 from ..health.occurrences import Finding, finding
 from ..health.redundancy import label
 from ..health.status import Health
-from ..hooks import Hooks
+from ..hooks.runner import Hooks
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
 from . import saved_state

@@ -83,14 +83,14 @@ class Api:
         clock: Callable[[], float],
     ) -> None:
         self._node = node
-        self._host = host
+        self.host = host
         self._recent = recent
         self._clock = clock
         self.cluster = cluster
         self.health = health
         self.host_names = host_names
         self.refusals: Mapping[str, str] = {}  # by command, why a simulated node cannot run it
-        self.options = OptionCommands(node, lambda event: self._host.feed_event(event), clock)
+        self.options = OptionCommands(node, lambda event: self.host.feed_event(event), clock)
         handlers = (
             _serve(commands.STATUS, lambda arguments: health.status(shared=arguments["shared"])),
             _serve(commands.CHECK, lambda arguments: health.check(keeps_result=arguments["keep"])),
@@ -102,9 +102,9 @@ class Api:
             _serve(commands.REFUSED, self._refused),
             _serve(commands.PEERS, self._peers),
             _serve(commands.SUBNETS, self._subnets),
-            _serve(commands.EVENTS, self._events),
+            _serve(commands.EVENTS, lambda arguments: recent.page(arguments.get("after"), arguments["limit"])),
             _serve(commands.EXPLAIN, self._explain),
-            _serve(commands.HISTORY, lambda arguments: self._host.history(arguments).map(self._hosts.with_past_labels)),
+            _serve(commands.HISTORY, lambda arguments: self.host.history(arguments).map(self._hosts.with_past_labels)),
             _serve(commands.OPTIONS, self.options.show),
             _serve(commands.SET_OPTION, self.options.set_option),
             _serve(commands.REMOVE_OPTION, self.options.remove_option),
@@ -183,13 +183,13 @@ class Api:
     def _hosts(self) -> ReservationList:
         from .reservation_list import ReservationList
 
-        return ReservationList(self._node, self._host.shared_config, self._recent)
+        return ReservationList(self._node, self.host.shared_config, self._recent)
 
     @cached_property
     def _config(self) -> ConfigCommands:
         from .config_commands import ConfigCommands
 
-        manager = self._host.shared_config
+        manager = self.host.shared_config
         confirmations = self.cluster.confirmations
         return ConfigCommands(
             self._node,
@@ -242,7 +242,7 @@ class Api:
     # --- read-only commands ---------------------------------------------------------------------
 
     def _statistics(self, arguments: Arguments) -> replies.Statistics:
-        return {"statistics": self._host.statistics()}
+        return {"statistics": self.host.statistics()}
 
     def _subnets(self, arguments: Arguments) -> replies.Subnets:
         node = self._node
@@ -338,26 +338,12 @@ class Api:
         from .refused import list_refused
 
         free = FreeAddresses(
-            self._node, self._host.shared_config.effective.settings, self.clients, self.cluster.evidence
+            self._node, self.host.shared_config.effective.settings, self.clients, self.cluster.evidence
         )
         return list_refused(self._node, free, arguments, self._clock())
 
     def _peers(self, arguments: Arguments) -> replies.Peers:
         return list_peers(self._node, self.cluster, arguments["limit"], self._clock())
-
-    def _events(self, arguments: Arguments) -> replies.Events:
-        limit = arguments["limit"]
-        if arguments.get("after") is None:
-            events = self._recent.last(limit)
-            missed = 0
-        else:
-            events, missed = self._recent.after(arguments["after"], limit)
-        return {
-            "instance": self._recent.instance,
-            "events": [event.as_json() for event in events],
-            "missed": missed,
-            "latest": self._recent.latest,
-        }
 
     def _explain(self, arguments: Arguments) -> replies.LocalExplanation:
         """Explain the subject, tried as an IPv6 address, a DUID, a MAC address or name, and last an IPv4 address."""
@@ -432,10 +418,10 @@ class Api:
         return self._hosts.explain(lease.chaddr, lease, finder, now) if is_same_subnet else []
 
     def _with_dns_name(self, explained: replies.LocalExplanation, address: int) -> replies.LocalExplanation:
-        if name := self._host.dns_name(address):
+        if name := self.host.dns_name(address):
             explained["dns_name"] = name
             explained["dns"] = f"Its DNS name is {name}."
-        elif why := self._host.why_no_dns_name(address):
+        elif why := self.host.why_no_dns_name(address):
             explained["dns"] = f"It has no DNS name: {why}."
         return explained
 
@@ -478,7 +464,7 @@ class Api:
 
     def _feed(self, arguments: Arguments) -> Callable[[e.Event], None]:
         """Return the function that passes a command's event to the node, unless the request is a dry run."""
-        return (lambda event: None) if arguments["dry_run"] else self._host.feed_event
+        return (lambda event: None) if arguments["dry_run"] else self.host.feed_event
 
     def _reserve(self, arguments: Arguments) -> replies.Held:
         address, text = leasable_argument(self._node, arguments)
@@ -523,11 +509,11 @@ class Api:
         takers = sum(peer.is_ours is True for peer in self._node.inspect.peers(self._clock()))
         is_draining = not arguments["dry_run"]
         if is_draining:
-            self._host.drain()
+            self.host.drain()
         return {"draining": is_draining, "blocks": own_blocks, "takers": takers}
 
     def _reload(self, arguments: Arguments) -> replies.Reloaded | Deferred[replies.Reloaded]:
-        return self._host.reload(dry_run=arguments["dry_run"])
+        return self.host.reload(dry_run=arguments["dry_run"])
 
 
 def _serve(command: Command[Reply], handler: Handler[Reply]) -> tuple[str, Handler[Any]]:

@@ -21,8 +21,7 @@ from . import classic_output
 class ControlHandler:
     """Handles classic (ddhcpd) control requests, and passes JSON requests to ``api``.
 
-    ``feed`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
-    daemon's own, for resetting.
+    ``counters`` holds the daemon's own counters, for resetting.
     """
 
     def __init__(
@@ -30,45 +29,41 @@ class ControlHandler:
         node: Node,
         log: EventLog,
         api: Api,
-        *,
-        feed: Callable[[e.Event], None],
-        serves_clients: Callable[[], bool],
         counters: MutableMapping[str, int],
-        statistics: Callable[[], dict[str, int]],
+        *,
+        serves_clients: Callable[[], bool],
     ) -> None:
         self._node = node
         self._log = log
         self._serves_clients = serves_clients
         self._api = api
         self._counters = counters
-        self._statistics = statistics
-        self._feed = feed
 
     def answer(self, request: Request) -> str | Deferred[str]:
         """Return the response text for a control request. Raises ValueError to reject it."""
         node = self._node
-        now = boot_time()
+        host = self._api.host
         match request.command:
             case Command.SHOW_BLOCKS:
-                return classic_output.blocks_text(node.view(), node.block_views(now))
+                return classic_output.blocks_text(node.view(), node.block_views(boot_time()))
             case Command.SHOW_OPTIONS:
                 return self._options_text()
             case Command.SET_OPTION:
                 check_option(request.code, request.payload)
-                self._feed(e.SetOption(request.code, request.payload))
+                host.feed_event(e.SetOption(request.code, request.payload))
                 return self._options_text()
             case Command.REMOVE_OPTION:
-                self._feed(e.RemoveOption(request.code))
+                host.feed_event(e.RemoveOption(request.code))
                 return self._options_text()
             case Command.SET_LOG_LEVEL:
                 self._log.level = log_level(request.level)
                 self._log.write(logging.INFO, "log-level", {"level": logging.getLevelName(self._log.level).lower()})
                 return ""
             case Command.STATISTICS:
-                return classic_output.statistics_text(self._statistics())
+                return classic_output.statistics_text(host.statistics())
             case Command.STATISTICS_RESET:
-                text = classic_output.statistics_text(self._statistics())
-                self._feed(e.ResetStatistics())
+                text = classic_output.statistics_text(host.statistics())
+                host.feed_event(e.ResetStatistics())
                 self._counters.update(dict.fromkeys(self._counters, 0))
                 return text
             case _:  # Command.JSON

@@ -82,12 +82,10 @@ class Hooks:
         self._put(Call((event,), {"event": event, **values}, json.dumps(document, default=str).encode()))
 
     def _put(self, call: Call) -> None:
-        if self._queue.put(call):
-            self._drop(1)
-
-    def _drop(self, count: int) -> None:
+        if not self._queue.put(call):
+            return
         is_first = not self.dropped_recently()
-        self.dropped += count
+        self.dropped += 1
         self._dropped_at = boot_time()
         if is_first or self.dropped.bit_count() == 1:  # log at powers of two
             self._log.write(logging.WARNING, "hook-dropped", {"dropped": self.dropped})

@@ -230,15 +230,7 @@ class Queries:
 
     async def events(self, after: int | None, limit: int) -> Object:
         """Return recent log events. The buffer is thread-safe, so this works even while the main loop is stalled."""
-        recent = self._recent
-        events, missed = (recent.last(limit), 0) if after is None else recent.after(after, limit)
-        return {
-            "api": API_VERSION,
-            "instance": recent.instance,
-            "events": [event.as_json() for event in events],
-            "missed": missed,
-            "latest": recent.latest,
-        }
+        return {"api": API_VERSION, **self._recent.page(after, limit)}
 
     async def scan(self, scan: Coroutine[object, object, T]) -> T:
         """Run a query that scans many leases or blocks, with at most ``MAX_SCANS`` running at once."""

@@ -129,12 +129,11 @@ class UvicornRunner:
         # asyncio's default handler would write to standard error once per failing connection.
         self._loop.set_exception_handler(self._on_failure)
         logging.getLogger("asyncio").addHandler(logging.NullHandler())
-        self._recent.listen(self._on_event)
+        self._recent.on_event = self._on_event
         sampling = asyncio.create_task(self._queries.collect_samples())
         try:
             await self._server.serve()
         finally:
-            self._recent.unlisten(self._on_event)
             sampling.cancel()
 
     def _on_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

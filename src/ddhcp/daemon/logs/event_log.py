@@ -30,6 +30,7 @@ class EventLog:
     def __init__(self, handler: logging.Handler, level: int, clock: Callable[[], float] = time.monotonic) -> None:
         self.recent = RecentEvents()
         self._logger = logging.Logger("ddhcp")
+        self._handler = handler
         self._logger.addHandler(handler)
         self._clock = clock
         self._window_ends = 0.0
@@ -60,8 +61,10 @@ class EventLog:
         if counted is None:
             counted = self._lines[event] = [level, 0]
         counted[1] += 1
-        if counted[1] > MAX_LINES_PER_EVENT:
-            return
+        if counted[1] <= MAX_LINES_PER_EVENT:
+            self._emit(level, event, fields, traceback)
+
+    def _emit(self, level: int, event: str, fields: Mapping[str, object] | None, traceback: bool = False) -> None:
         if level >= _INFO:
             self.recent.add(level, event, fields)
         if level >= self._logger.level:
@@ -71,28 +74,22 @@ class EventLog:
         """Report how many lines of each event were suppressed, and begin a new window of the rate limit."""
         for event, (level, lines) in self._lines.items():
             if lines > MAX_LINES_PER_EVENT:
-                fields = {"of": event, "lines": lines - MAX_LINES_PER_EVENT}
-                if level >= _INFO:
-                    self.recent.add(level, "lines-suppressed", fields)
-                if level >= self._logger.level:
-                    self._logger.log(level, "lines-suppressed", extra={"fields": fields})
+                self._emit(level, "lines-suppressed", {"of": event, "lines": lines - MAX_LINES_PER_EVENT})
         self._lines.clear()
         self._window_ends = now + WINDOW_S
 
     def redirect(self, handler: logging.Handler) -> None:
         """Replace the log handler."""
-        for former in list(self._logger.handlers):
-            self._logger.removeHandler(former)
-            with contextlib.suppress(OSError, ValueError):
-                former.close()
+        self._logger.removeHandler(self._handler)
+        with contextlib.suppress(OSError, ValueError):
+            self._handler.close()
+        self._handler = handler
         self._logger.addHandler(handler)
 
     def reopen(self) -> None:
         """Reopen the log file after rotation. A failure is retried with the next line."""
-        for handler in self._logger.handlers:
-            reopen = getattr(handler, "reopen", None)  # only file handlers have it
-            if reopen is not None:
-                reopen()
+        if reopen := getattr(self._handler, "reopen", None):  # only file handlers have it
+            reopen()
 
 
 def _bounded(fields: Mapping[str, object]) -> Mapping[str, object]:

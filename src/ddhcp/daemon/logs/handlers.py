@@ -1,4 +1,4 @@
-"""Log handlers for files and syslog."""
+"""The log handler for files."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import logging
 import os
 from functools import partial
 from io import TextIOWrapper
-from logging.handlers import SysLogHandler, WatchedFileHandler
+from logging.handlers import WatchedFileHandler
 
 
 class FileHandler(WatchedFileHandler):
@@ -22,23 +22,7 @@ class FileHandler(WatchedFileHandler):
         with contextlib.suppress(OSError, ValueError):
             super().emit(record)
 
-    def handleError(self, record: logging.LogRecord) -> None:
-        """Ignore write errors, which cannot be logged."""
-
     def reopen(self) -> None:
         """Reopen the log file if it was rotated."""
         with contextlib.suppress(OSError, ValueError):
             self.reopenIfNeeded()
-
-
-class SyslogHandler(SysLogHandler):
-    """A syslog handler that tolerates an absent syslog daemon."""
-
-    append_nul = False
-
-    def __init__(self, path: str) -> None:
-        super().__init__(path, facility=SysLogHandler.LOG_DAEMON)
-        self.ident = "ddhcp: "
-
-    def handleError(self, record: logging.LogRecord) -> None:
-        """Drop the line if syslog is unavailable; the next line retries."""

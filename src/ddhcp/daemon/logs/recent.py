@@ -52,24 +52,17 @@ class RecentEvents:
         self.instance = instance or os.urandom(4).hex()
         self._lock = threading.Lock()
         self._events: deque[BufferedEvent] = deque(maxlen=MAX_EVENTS)
-        self._latest = 0
-        self._listeners: list[Callable[[], None]] = []
-
-    @property
-    def latest(self) -> int:
-        """The number of the latest log event, 0 before the first."""
-        return self._latest
+        self.latest = 0  # the number of the latest event
+        self.on_event: Callable[[], None] = lambda: None  # called in the thread that logs; it must return at once
 
     def add(self, level: int, name: str, fields: Mapping[str, object] | None = None) -> None:
         """Append a log event to the ring buffer, converting its values to JSON types and truncating long ones."""
         plain = {str(key): _json_value(value) for key, value in (fields or {}).items()}
         with self._lock:
-            self._latest += 1
-            event = BufferedEvent(self._latest, time.time(), logging.getLevelName(level).lower(), name, plain)
+            self.latest += 1
+            event = BufferedEvent(self.latest, time.time(), logging.getLevelName(level).lower(), name, plain)
             self._events.append(event)
-            listeners = self._listeners
-        for listener in listeners:
-            listener()
+        self.on_event()
 
     def after(self, number: int, limit: int) -> tuple[list[BufferedEvent], int]:
         """Return up to ``limit`` log events after ``number``, oldest first, and the count of those overwritten."""
@@ -81,9 +74,11 @@ class RecentEvents:
             missed = max(0, oldest - 1 - number)
             return [self._events[i] for i in range(start, min(len(self._events), start + limit))], missed
 
-    def last(self, limit: int) -> list[BufferedEvent]:
-        """The latest ``limit`` log events, oldest first."""
-        return self.after(max(0, self._latest - limit), limit)[0]
+    def page(self, after: int | None, limit: int) -> replies.Events:
+        """Return the events after a number in the API's format; without a number, the latest ones."""
+        events, missed = self.after(max(0, self.latest - limit) if after is None else after, limit)
+        rows = [event.as_json() for event in events]
+        return {"instance": self.instance, "events": rows, "missed": missed, "latest": self.latest}
 
     def latest_of(self, name: str, field: str, value: str) -> Mapping[str, JsonValue] | None:
         """Return the fields of the latest ``name`` event whose ``field`` equals ``value``, or None."""
@@ -105,16 +100,6 @@ class RecentEvents:
         """
         with self._lock:
             return sum(name in (event.name, event.fields.get("change")) and event.at >= at for event in self._events)
-
-    def listen(self, listener: Callable[[], None]) -> None:
-        """Call ``listener`` after every log event, in the thread that wrote it; it must return at once."""
-        with self._lock:
-            self._listeners = [*self._listeners, listener]
-
-    def unlisten(self, listener: Callable[[], None]) -> None:
-        """Stop calling ``listener`` for new log events."""
-        with self._lock:
-            self._listeners = [other for other in self._listeners if other is not listener]
 
 
 def _json_value(value: object) -> JsonValue:

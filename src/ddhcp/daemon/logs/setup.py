@@ -8,7 +8,6 @@ import sys
 import time
 from collections.abc import Mapping
 from datetime import datetime
-from typing import TextIO
 
 from .escaping import escape, printable
 from .journal import JournalHandler, is_journal_stream
@@ -50,15 +49,9 @@ class EventFormatter(logging.Formatter):
         return f"{colour}{text}\033[0m" if colour else text
 
 
-class _ConsoleHandler(logging.StreamHandler[TextIO]):
-    """Logs to standard error, which may be closed before the daemon exits."""
-
-    def handleError(self, record: logging.LogRecord) -> None:
-        """Ignore write errors, which cannot be logged."""
-
-
 def make_handler(*, file: str | None, syslog: bool, as_json: bool) -> logging.Handler:
     """Create the log handler: file, syslog, journal or standard error. Raises OSError."""
+    logging.raiseExceptions = False  # a write error cannot be logged, so the line is dropped
     handler: logging.Handler
     if file is not None:
         from .handlers import FileHandler  # lazy, for faster startup
@@ -66,14 +59,16 @@ def make_handler(*, file: str | None, syslog: bool, as_json: bool) -> logging.Ha
         handler = FileHandler(file)
         handler.setFormatter(EventFormatter(as_json=as_json))
     elif syslog:
-        from .handlers import SyslogHandler
+        from logging.handlers import SysLogHandler
 
-        handler = SyslogHandler("/dev/log")
+        handler = SysLogHandler("/dev/log", SysLogHandler.LOG_DAEMON)
+        handler.ident = "ddhcp: "
+        handler.append_nul = False
         handler.setFormatter(EventFormatter(as_json=as_json, with_time=False))
     elif is_journal_stream(sys.stderr) and not as_json:
         handler = JournalHandler()
         handler.setFormatter(EventFormatter(with_time=False))
     else:
-        handler = _ConsoleHandler(sys.stderr)
+        handler = logging.StreamHandler(sys.stderr)
         handler.setFormatter(EventFormatter(as_json=as_json, colours=sys.stderr.isatty()))
     return handler

@@ -4,9 +4,3 @@
 blocks and ``directory`` for the list of nodes. ``etcd``, ``cluster`` and ``endpoint`` are the layers of the etcd
 client. In this package, a *lease* is an etcd lease, with which keys expire, and never a DHCP lease.
 """
-
-from .client import RegistryClient
-from .endpoint import EtcdError
-from .etcd import Etcd
-
-__all__ = ["Etcd", "EtcdError", "RegistryClient"]

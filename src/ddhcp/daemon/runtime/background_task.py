@@ -6,7 +6,7 @@ import os
 import threading
 import traceback
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from typing import TypeVar
 
 from ...system.gil import shorten_switch_interval
 from ..process.memory import GARBAGE
@@ -14,38 +14,6 @@ from .deferred import Deferred
 from .exception_guard import Callback
 
 T = TypeVar("T")
-
-
-class BackgroundTask(Generic[T]):
-    """Runs ``work`` in a new thread. ``fileno()`` becomes readable when it finishes."""
-
-    def __init__(self, work: Callable[[], T]) -> None:
-        self._work = work
-        self._result: T | None = None
-        self._error: BaseException | None = None
-        self._done = os.eventfd(0, os.EFD_CLOEXEC)
-        shorten_switch_interval()  # so that the event loop soon gets the GIL back from the new thread
-        threading.Thread(target=self._run, name="ddhcp-task", daemon=True).start()
-
-    def fileno(self) -> int:
-        """The descriptor to poll for the end of the background task."""
-        return self._done
-
-    def _run(self) -> None:
-        try:
-            GARBAGE.reclaim()  # frees what earlier tasks have left, if the process has grown
-            self._result = self._work()
-        except BaseException as error:
-            _free_locals(error)
-            self._error = error
-        os.eventfd_write(self._done, 1)
-
-    def result(self) -> T:
-        """Return the task's result or raise its exception. Call once, after it has finished."""
-        os.close(self._done)
-        if self._error is not None:
-            raise self._error
-        return self._result  # type: ignore[return-value]
 
 
 def _free_locals(error: BaseException | None) -> None:
@@ -66,18 +34,26 @@ class BackgroundTasks:
         self._unwatch = unwatch
 
     def run(self, work: Callable[[], T]) -> Deferred[T]:
-        """Start ``work`` in a thread, and return its deferred result."""
+        """Start ``work`` in a new thread, and return its deferred result."""
         deferred: Deferred[T] = Deferred()
-        task = BackgroundTask(work)
+        outcome: list[T | Exception] = []
+        finished = os.eventfd(0, os.EFD_CLOEXEC)
 
-        def done(now: float) -> None:
-            self._unwatch(task.fileno())
+        def in_thread() -> None:
             try:
-                result = task.result()
+                GARBAGE.reclaim()  # frees what earlier tasks have left, if the process has grown
+                outcome.append(work())
             except Exception as error:
-                deferred.settle(error)
-            else:
-                deferred.settle(result)
+                _free_locals(error)
+                outcome.append(error)
+            os.eventfd_write(finished, 1)
 
-        self._watch(task.fileno(), done)
+        def in_loop(now: float) -> None:
+            self._unwatch(finished)
+            os.close(finished)
+            deferred.settle(outcome.pop())
+
+        shorten_switch_interval()  # so that the event loop soon gets the GIL back from the new thread
+        threading.Thread(target=in_thread, name="ddhcp-task", daemon=True).start()
+        self._watch(finished, in_loop)
         return deferred

@@ -80,15 +80,7 @@ class SimulatedDaemon(VirtualHost):
             self._opened = opened.pop_all()
 
     def _open_control(self, directory: Path, selector: selectors.BaseSelector) -> ControlSocket:
-        handler = ControlHandler(
-            self.node,
-            self.log,
-            self.api,
-            feed=self.feed_event,
-            serves_clients=lambda: True,
-            counters={},
-            statistics=self.statistics,
-        )
+        handler = ControlHandler(self.node, self.log, self.api, counters={}, serves_clients=lambda: True)
         return ControlSocket(directory / SOCKET_NAME, selector, handler.answer)
 
     def _open_http(self, settings: Settings, requests: RequestQueue) -> HttpServer:
