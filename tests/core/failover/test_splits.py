@@ -21,6 +21,11 @@ def site(kind=VirtualLan, **settings):
     return kind(**{"pool": Pool(0x0A000080, 27, 8), "lease_time_s": HOUR_S, "heartbeat_s": 120, **settings})
 
 
+def policy(last, *hosts):
+    subnet = Subnet(Network(0x0A000000, 24), ranges=(AddressRange(0x0A000081, last),))
+    return Policy(subnets=(subnet,), reservations=hosts)
+
+
 def split(lan):
     lan.partition()
     notice(lan)
@@ -84,19 +89,52 @@ def test_a_server_that_is_back_in_a_split_gives_no_stranger_a_lease_that_has_end
     assert lan.renew([STRANGER], at=1) == {0}
 
 
-def test_an_address_that_leaves_the_range_in_a_split_goes_to_no_host_while_the_partner_leases_it():
-    def policy(last, *hosts):
-        subnet = Subnet(Network(0x0A000000, 24), ranges=(AddressRange(0x0A000081, last),))
-        return Policy(subnets=(subnet,), reservations=hosts)
+@either
+@pytest.mark.parametrize("address", [0x0A000084, 0x0A0000A3])  # in a block that is stored, and in one that is not
+@pytest.mark.parametrize(("is_noticed", "restarts"), [(False, False), (True, True)])
+def test_a_range_that_grows_over_a_former_reservation_in_a_split_spares_its_host(a, b, address, restarts, is_noticed):
+    lan = site(policy=policy(0x0A000082, Reservation((mac(STRANGER),), address=address)))
+    lan.partition()
+    if is_noticed:
+        notice(lan)
+    lan.reconfigure([a], policy=policy(0x0A000082))
+    notice(lan)
+    assert lan.boot(STRANGER, at=b)
+    if restarts:
+        lan.start(a)
+        lan.run_for(120)
+    lan.reconfigure([a], policy=policy(0x0A0000A7))
+    lan.run_for(20)
+    assert lan.held[STRANGER] == address
+    assert address not in {lan.held[each] for each in lan.arrive(40, at=a)}
+    lan.partition(False)
+    lan.reconfigure(policy=policy(0x0A0000A7))
+    lan.run_for(EXPIRED_S)
+    assert len(lan.arrive(40)) == 39
 
+
+@pytest.mark.parametrize("cut", [split, VirtualLan.partition])
+def test_an_address_that_leaves_the_range_in_a_split_goes_to_no_host_while_the_partner_leases_it(cut):
     lan = site(policy=policy(0x0A00009E))
-    split(lan)
-    taken = max(lan.held[device] for device in lan.arrive(SIZE, at=1))
+    cut(lan)
     lan.reconfigure([0], policy=policy(0x0A000081))
+    notice(lan)
+    taken = max(lan.held[device] for device in lan.arrive(SIZE, at=1))
     lan.reconfigure([0], policy=policy(0x0A000081, Reservation((mac(STRANGER),), address=taken)))
     lan.run_for(20)
     lan.boot(STRANGER, at=0)
     assert lan.held.get(STRANGER) != taken
+
+
+@pytest.mark.parametrize("address", [0x0A000084, 0x0A00008B, 0x0A000093, 0x0A00009B])
+def test_an_address_that_left_the_range_before_a_split_goes_to_a_host_at_once(address):
+    lan = site(policy=policy(0x0A00009E))
+    lan.reconfigure(policy=policy(0x0A000081))
+    lan.run_for(300)
+    split(lan)
+    lan.reconfigure([0], policy=policy(0x0A000081, Reservation((mac(STRANGER),), address=address)))
+    assert lan.boot(STRANGER, at=0)
+    assert lan.held[STRANGER] == address
 
 
 # --- a survivor reuses what it has leased alone -----------------------------------------------------

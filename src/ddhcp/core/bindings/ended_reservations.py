@@ -12,8 +12,8 @@ What happens at the edit depends on the partners:
 
 * One is unreachable: the record is written at once, as above.
 * One is down or has lost its store, and its leases may still run: only the former host's lease is written.
-* All seem reachable: the address is noted. It gets the former host's lease at its block's next review, unless every
-  partner has been heard by then.
+* All seem reachable: the address is noted. It gets the former host's lease at the first review of its block in which
+  it is dynamic, unless every partner has been heard by then.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from .unclaimed_blocks import UnclaimedBlocks
 
 
 class EndedReservations(Component):
-    """Withholds the formerly reserved addresses that lie in a dynamic range."""
+    """Withholds formerly reserved addresses, also outside the ranges, since the next edit may add them to one."""
 
     def __init__(self, state: State, losses: Losses, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:
         super().__init__(state)
@@ -49,10 +49,9 @@ class EndedReservations(Component):
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
         if not self._context.has_had_partner:
             return
-        plan = self._leases.plan
         missing = self._missing_partners()
         has_live_partner = not all(peer.is_down for peer in self._peers.partners.values())
-        for address in filter(plan.is_in_ranges, reserved_at):
+        for address in filter(self._is_served, reserved_at):
             index = self._context.pool.index_of(address)
             lost = self._lost_stores_knowing(reserved_at[address], index, now)
             if missing:
@@ -71,16 +70,20 @@ class EndedReservations(Component):
         for address, ended_at in self._awaiting_partners.pop(index, {}).items():
             partners = self._peers.partners.values()
             is_unheard = any(peer.heard_at <= ended_at and not peer.is_down for peer in partners)
-            if is_unheard and self._is_unbound_and_dynamic(address):
+            if not is_unheard:
+                continue
+            if not self._leases.plan.is_dynamic(address):
+                self._awaiting_partners.setdefault(index, {})[address] = ended_at
+            elif self._leases.binding(address) is None:
                 self._record_former_host(address, None, now)
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
-        """When a partner fails before it has learned of an edit, withhold the addresses whose block is not stored."""
+        """When a partner fails before it has learned of an edit, withhold the addresses that still await it."""
         if not peer.partner_address or not peer.is_unreachable:
             return
         for addresses in self._awaiting_partners.values():
             for address, ended_at in addresses.items():
-                if peer.heard_at <= ended_at and self._leases.plan.is_in_ranges(address):
+                if peer.heard_at <= ended_at and self._is_served(address):
                     self._withhold_for_missing(peer, address, now)
 
     def _missing_partners(self) -> list[Peer]:
@@ -126,7 +129,7 @@ class EndedReservations(Component):
             self._publisher.save(address)
         elif self._leases.plan.is_dynamic(address):
             self._record_former_host(address, peer.address if can_pass_on else None, now)
-        elif can_pass_on:  # the address is reserved for another host now, or excluded
+        elif can_pass_on:  # the address is reserved for another host now, excluded, or in no range
             self._publisher.publish(address, REASSIGN, now, peer.address)
 
     def _withhold_for_lost(self, lost: list[Row], address: Address, now: float) -> None:
@@ -144,8 +147,8 @@ class EndedReservations(Component):
         if self._leases.binding(address) is None:
             self._record_former_host(address, None, now)
 
-    def _is_unbound_and_dynamic(self, address: Address) -> bool:
-        return self._leases.plan.is_dynamic(address) and self._leases.binding(address) is None
+    def _is_served(self, address: Address) -> bool:
+        return self._leases.plan.scope_at(address) is not None
 
     def _record_former_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
         """Record an ended binding of the former host, in place of the lease that only a missing partner can know.

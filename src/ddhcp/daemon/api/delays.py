@@ -154,7 +154,7 @@ def edit_warning(node: Node, effects: Effects, silent: Container[str | None], no
     if absent and effects.ends_reservation:
         sentences.append(
             f"{labels(absent)} will go by the earlier reservations until contact returns, and may lease an address "
-            "twice. Until then, give that address to no other host, and add it to no range."
+            "twice. Until then, give that address to no other host."
         )
     if unconfirming and (effects.reserved or effects.added.spans or effects.raises_times):
         sentences.append(
