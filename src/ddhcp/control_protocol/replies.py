@@ -608,7 +608,7 @@ class Peer(NamedNode):
     node_id: NodeId
     state: Annotated[
         str,
-        "silent: its messages are overdue. unheard: known only through other peers",
+        "silent: its messages are overdue. unheard: not heard since this server started",
         one_of("up", "silent", "stopped", "unheard"),
     ]
     kind: Annotated[str, one_of("ddhcp", "classic", "unknown")]

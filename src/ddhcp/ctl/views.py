@@ -318,7 +318,7 @@ def _last_seen(row: replies.Peer) -> Text:
     ago = duration(row["heard_ago_s"])
     state = row.get("state", "up")
     if state == "unheard":
-        return Text("never", "yellow")
+        return Text("not since this start", "yellow")
     if state == "silent":
         return Text(f"missing for {ago}", "red")
     if state == "stopped":

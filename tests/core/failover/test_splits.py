@@ -202,7 +202,9 @@ def test_a_partner_that_has_declared_this_server_down_may_have_believed_its_clie
 
 def test_a_host_that_has_got_its_address_on_both_sides_keeps_it_when_one_side_drops_the_reservation():
     lan = site()
-    address = next(x for x in range(0x0A000081, 0x0A00009F) if lan.nodes[0].inspect.allocator(x) == b"")
+    lan.run_for(130)
+    leases = lan.nodes[0]._components.leases
+    address = next(x for x in range(0x0A000081, 0x0A00009F) if leases.is_available_to(x, b"", b""))
     lan.reconfigure(policy=Policy(reservations=(Reservation((mac(STRANGER),), address=address),)))
     lan.run_for(130)
     split(lan)
