@@ -116,10 +116,10 @@ class SentNames:
         return lease.hostname
 
 
-def listed(lan: VirtualLan, row: StoredLease, *, reads_details: bool = True) -> bytes:
+def listed(lan: VirtualLan, row: StoredLease) -> bytes:
     """Return the encoded page with which the owner of a lease's block answers a request for its clients."""
     (owner,) = [node for node in lan.nodes if node.inspect.lease(row.address)]
-    request = messages.read(messages.write(messages.ClientsRequest(1, 0, reads_details)))
+    request = messages.read(messages.write(messages.ClientsRequest(1, 0)))
     return messages.write(LeaseResponder(owner, SentNames).page(request, lan.now))
 
 
@@ -202,12 +202,8 @@ def test_the_api_shows_every_field() -> None:
     assert {name for name in NAMES if shown(replace(full, **{name: getattr(blank, name)})) == shown(full)} == NOT_SHOWN
 
 
-def test_a_partner_before_version_0_7_gets_its_own_format() -> None:
-    assert messages.read(b"\1\0\0\0\1\0\0\0\0") == messages.ClientsRequest(1, 0, reads_details=False)
-    lan, row = pair_with(SAMPLE)
-    page = listed(lan, row, reads_details=False)
-    assert page.startswith(b"\2\0\0\0\1\0\0\0\0\0")
-    assert page.endswith(b"identifier" + row.hostname)
+def test_a_request_asks_version_0_14_for_details() -> None:
+    assert messages.write(messages.ClientsRequest(1, 0)) == b"\1\0\0\0\1\0\0\0\0\1"
 
 
 def test_the_largest_lease_fits_into_a_page() -> None:

@@ -70,8 +70,7 @@ class ClientList:
         """Query the peers, and return the time at which they have replied or timed out."""
         if self._ipv6 and not self._node.inspect.slots.is_in_use:
             return settled(now)
-        asked = self._cluster.query_all_leases(self._lease_query, now, wants_ended=wants_ended)
-        return settled(now) if asked is None else asked
+        return self._cluster.query_all_leases(self._lease_query, now, wants_ended=wants_ended)
 
     def page(
         self, first: int, limit: int, now: float, *, count_only: bool, about: str = "", up_to: int | None = None
@@ -132,7 +131,7 @@ class ClientList:
         is_own_grant = inspect.was_last_granted_here(report.address) and not _is_later(seen, here)
         replica = inspect.record(report.address) if is_own_grant or _is_later(here, seen) else None
         is_running = replica is not None and replica.state == report.state == "leased"
-        if replica is not None and is_running and replica.identity == self._lease(client).identity:
+        if replica is not None and is_running and replica.identity == _lease(client).identity:
             return replica, here
         return client, seen
 
@@ -142,7 +141,7 @@ class ClientList:
         for reported in reports:
             report = reported.client
             is_running = report.address == lease.address and report.state == lease.state == "leased"
-            if is_running and self._lease(reported).identity == lease.identity:
+            if is_running and _lease(reported).identity == lease.identity:
                 renewed_at = self._node.inspect.renewed_at(lease.address)
                 if renewed_at is None or renewed_at <= reported.at + SAME_RENEWAL_S:
                     return reported
@@ -154,11 +153,11 @@ class ClientList:
         return [self._lease_preferring_replica(each) for each in chosen.values() if _state(each) == "leased"], following
 
     def _lease_preferring_replica(self, client: AnyClient) -> StoredLease:
-        """Like :meth:`_lease`, but prefer the local replica to a peer's report, and add a DHCPv6 lease's binding.
+        """Like :func:`_lease`, but prefer the local replica to a peer's report, and add a DHCPv6 lease's binding.
 
         The replica has the host name that the client sent. A report may have the reserved name in its place.
         """
-        lease = self._lease(client)
+        lease = _lease(client)
         if isinstance(client, ReportedLease):
             replica = self._node.inspect.record(lease.address)
             if replica is not None and replica.identity == lease.identity:
@@ -215,7 +214,7 @@ class ClientList:
         def matches(client: AnyClient) -> bool:
             if mac is not None:
                 return (client.chaddr if isinstance(client, StoredLease) else client.client.mac)[:ETHERNET_SIZE] == mac
-            if hosts and names.called_host(self._lease(client), is_report=isinstance(client, ReportedLease)) in hosts:
+            if hosts and names.called_host(_lease(client), is_report=isinstance(client, ReportedLease)) in hosts:
                 return True
             if listed and not listed.isdisjoint(self._identifiers(client)):
                 return True
@@ -262,7 +261,7 @@ class ClientList:
         else:
             name = client.client.name
             owner = self._owner(client, now)
-        lease = self._lease(source)
+        lease = _lease(source)
         called_host = self._leases.names().called_host(lease, is_report=isinstance(source, ReportedLease))
         if called_host is not None:
             lease.hostname = called_host.hostnames[0]  # a report has the reserved name instead
@@ -295,26 +294,8 @@ class ClientList:
         block = self._node.inspect.block_at(address, now)
         return NO_PEER if block is None else block.owner_address
 
-    def _lease(self, client: AnyClient) -> StoredLease:
-        """Return a client's lease, converting a peer's report.
-
-        A report without ``details`` has only six bytes of chaddr. If the local replica is
-        of the same client, it supplies the whole chaddr and identity.
-        """
-        if isinstance(client, StoredLease):
-            return client
-        report = client.client
-        lease = lease_of(report, client.at)
-        replica = None if report.details else self._node.inspect.record(report.address)
-        if replica is None or not replica.chaddr.startswith(report.mac):
-            return lease
-        if report.client_id in (b"", keys.client_id(replica.identity)):
-            lease.identity = replica.identity
-            lease.chaddr = replica.chaddr
-        return lease
-
     def _identifiers(self, client: AnyClient) -> tuple[bytes, ...]:
-        lease = self._lease(client)
+        lease = _lease(client)
         hardware_type, hardware = keys.hardware(lease.identity, lease.chaddr)
         return client_ids.identifiers(keys.client_id(lease.identity) or bytes((hardware_type,)) + hardware, hardware)
 
@@ -362,6 +343,10 @@ def _is_later(sighting: Sighting, other: Sighting) -> bool:
     if sighting.heard_at is None:
         return False
     return other.heard_at is None or sighting.heard_at > other.heard_at + SAME_RENEWAL_S
+
+
+def _lease(client: AnyClient) -> StoredLease:
+    return client if isinstance(client, StoredLease) else lease_of(client.client, client.at)
 
 
 def _state(client: AnyClient) -> str:

@@ -91,7 +91,7 @@ class SnapshotClient:
         self._manager = manager
         self._send = send
         self._download: _Download | None = None
-        self._requests: Requests[ConfigChunk] = Requests(round_trips, TIMEOUTS_S, measures=False)
+        self.requests: Requests[ConfigChunk] = Requests(round_trips, TIMEOUTS_S, measures=False)
 
     @property
     def is_busy(self) -> bool:
@@ -112,12 +112,12 @@ class SnapshotClient:
             if outcome is Outcome.COMPLETE:
                 self._merge(bytes(download.data), on_merged)
 
-        self._requests.fetch(source, request, lambda chunk, *_: self._accept(download, chunk), now).then(finish)
+        self.requests.fetch(source, request, lambda chunk, *_: self._accept(download, chunk), now).then(finish)
 
     def handle_chunk(self, source: NodeIdentity, chunk: ConfigChunk, now: float) -> None:
         """Store a chunk of a peer's configuration snapshot; request more, or merge the snapshot once complete."""
         if self._download is not None and chunk.size <= MAX_SNAPSHOT_BYTES:
-            self._requests.handle_reply(source, self._download.number, chunk, now)
+            self.requests.handle_reply(source, self._download.number, chunk, now)
 
     def _accept(self, download: _Download, chunk: ConfigChunk) -> int | None:
         """Store a chunk. Returns END when all has arrived, the next offset once the window is full, or else None."""
@@ -143,11 +143,3 @@ class SnapshotClient:
                 on_merged()
 
         merged.then(finish)
-
-    def deadline(self) -> float:
-        """Return when :meth:`run` is due to retry a configuration download."""
-        return self._requests.deadline()
-
-    def run(self, now: float) -> None:
-        """Repeat an unanswered request for a peer's configuration, or give up."""
-        self._requests.run(now)

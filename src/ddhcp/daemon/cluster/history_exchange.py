@@ -57,10 +57,6 @@ class HistoryExchange:
 
         return self.requests.fetch(peer, request, accept, now)
 
-    def handle_reply(self, source: Address, reply: m.PeriodsReply, now: float) -> None:
-        """Take a page of a peer's history."""
-        self.requests.handle_reply(source, reply.number, reply, now)
-
     def handle_request(self, source: Address, request: m.PeriodsRequest) -> None:
         """Send a peer a page of this node's history.
 

@@ -184,7 +184,7 @@ class LeaseQuery:
 
     def _request(self, address: Address, number: int, first: int) -> None:
         start_of_family = FIRST_SLOT if self._ipv6 else 0
-        request = ClientsRequest(number, first or start_of_family, reads_details=True, wants_ended=self._wants_ended)
+        request = ClientsRequest(number, first or start_of_family, wants_ended=self._wants_ended)
         self._send(address, request)
 
     def _accept(self, source: Address, reply: ClientsReply, first: int, now: float) -> int | None:

@@ -37,10 +37,9 @@ class LeaseResponder:
         clients: list[Client] = []
         space = CLIENTS_BYTES
         for lease in leases:
-            client = self._client(lease, now)
-            if request.reads_details:
-                ends_at = self._node.inspect.client_end(lease, now)
-                client = with_details(client, lease, None if ends_at is None else math.ceil(ends_at - now))
+            ends_at = self._node.inspect.client_end(lease, now)
+            shortened_left_s = None if ends_at is None else math.ceil(ends_at - now)
+            client = with_details(self._client(lease, now), lease, shortened_left_s)
             space -= client_size(client)
             if space < 0:
                 following = lease.address
