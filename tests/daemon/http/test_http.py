@@ -37,7 +37,8 @@ from ddhcp.daemon.http.connection import HEADER_TIMEOUT_S, Connection
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
 from ddhcp.daemon.http.event_stream import MAX_STREAMS
 from ddhcp.daemon.http.listeners import BACKLOG
-from ddhcp.daemon.http.metrics import Counters
+from ddhcp.daemon.http.metric_catalogue import METRICS
+from ddhcp.daemon.http.metrics import counter_values
 from ddhcp.daemon.http.middleware import MAX_BODY, PUBLIC, host_is_known
 from ddhcp.daemon.http.queries import Queries
 from ddhcp.daemon.http.service import HttpServer
@@ -605,9 +606,9 @@ def test_every_counter_maps_to_a_metric() -> None:
         "swarm.recv_hello",
         "swarm.blocks_lost", "daemon.send_errors", "dhcp6.recv_solicit", "dhcp6.drop.unicast",
     ]  # fmt: skip
-    found = Counters(dict.fromkeys(names, 1))
-    tables = [x for each in (found, *found.dhcp.values()) for x in vars(each).values() if x is not found.dhcp]
-    assert sum(sum(values.values()) for values in tables) == len(names)
+    tables = counter_values(dict.fromkeys(names, 1))
+    assert tables.keys() <= METRICS.keys()
+    assert sum(sum(values.values()) for values in tables.values()) == len(names)
 
 
 # --- changes of tokens and certificates -----------------------------------------------------------------

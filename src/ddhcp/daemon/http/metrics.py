@@ -6,6 +6,7 @@ Each scrape converts the replies of the commands ``status`` and ``subnets``; not
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import cast
 
@@ -21,7 +22,7 @@ from ..health.device_service import ALL, UNKNOWN
 from ..health.findings import FAILING, STATUS_FINDINGS
 from ..health.redundancy import PHASES
 from ..health.subnet_redundancy import UNUSED
-from .metric_catalogue import METRICS, MetricType
+from .metric_catalogue import DHCP6, METRICS, TRAFFIC, MetricType
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 
@@ -30,66 +31,47 @@ _GAUGES = frozenset({"dhcp.waiting", "swarm.forwards", "ddhcp.peers"})
 # Initialised to zero, because Prometheus's increase() misses a counter's first sample.
 _WATCHED_EVENTS = ("blocks_lost", "disputes_won", "claims_yielded")
 _DIRECTIONS = {"recv": "received", "send": "sent"}
+_UNITS = {"pkg": "packets", "byte": "bytes"}
 
 Labelled = dict[tuple[str, ...], int]  # a metric's values by their labels; ``values[label,]`` has one label
 _Value = float | Labelled | Histogram
 _Values = Iterator[tuple[str, _Value]]  # by the name of the metric
 
 
-class DhcpCounters:
-    """The counters of DHCPv4 or of DHCPv6."""
+def counter_values(statistics: Mapping[str, int]) -> defaultdict[str, Labelled]:
+    """Sort the node's flat, ddhcpd-compatible counters into labelled metrics, by the metric's name."""
+    metrics = defaultdict[str, Labelled](dict)
+    metrics["ddhcp_swarm_events_total"] = {(event,): 0 for event in _WATCHED_EVENTS}
+    for name, value in statistics.items():
+        if name not in _GAUGES and not name.startswith("ddhcp."):
+            counted, labels = _classify(name)
+            samples = metrics[f"ddhcp_{counted}_total"]
+            samples[labels] = samples.get(labels, 0) + value
+    return metrics
 
-    def __init__(self) -> None:
-        self.packets: Labelled = {}
-        self.messages: Labelled = {}
-        self.bytes: Labelled = {}
-        self.drops: Labelled = {}
-        self.outcomes: Labelled = {}
 
-
-class Counters:
-    """Maps the node's flat, ddhcpd-compatible counter names to labelled metrics."""
-
-    def __init__(self, statistics: Mapping[str, int]) -> None:
-        self.dhcp = {"dhcp": DhcpCounters(), "dhcp6": DhcpCounters()}
-        self.swarm_packets: Labelled = {}
-        self.swarm_bytes: Labelled = {}
-        self.swarm_messages: Labelled = {}
-        self.swarm_drops: Labelled = {}
-        self.swarm_events: Labelled = {(event,): 0 for event in _WATCHED_EVENTS}
-        self.daemon_events: Labelled = {}
-        for name, value in statistics.items():
-            if name not in _GAUGES and not name.startswith("ddhcp."):
-                self._classify(name, value)
-
-    def _classify(self, name: str, value: int) -> None:
-        """File a counter by its name, such as ``dhcp.recv_pkg``, ``mcast.send_byte`` or ``dhcp.drop.REASON``."""
-        area, _, rest = name.partition(".")
-        verb, separator, subject = rest.partition("_")
-        direction = _DIRECTIONS.get(verb) if separator else None
-        match area, direction:
-            case "dhcp" | "dhcp6", None if rest.startswith("drop."):
-                self.dhcp[area].drops[rest.removeprefix("drop."),] = value
-            case "dhcp" | "dhcp6", None:
-                self.dhcp[area].outcomes[rest,] = value
-            case "dhcp" | "dhcp6", str() if subject == "pkg":
-                self.dhcp[area].packets[direction,] = value
-            case "dhcp" | "dhcp6", str() if subject == "byte":
-                self.dhcp[area].bytes[direction,] = value
-            case "dhcp" | "dhcp6", str():
-                self.dhcp[area].messages[direction, subject] = value
-            case ("mcast" | "direct") as channel, str() if subject in ("pkg", "byte"):
-                into = self.swarm_packets if subject == "pkg" else self.swarm_bytes
-                into[direction, "multicast" if channel == "mcast" else "unicast"] = value
-            case "mcast" | "direct" | "swarm", str():
-                key = (direction, subject)
-                self.swarm_messages[key] = self.swarm_messages.get(key, 0) + value
-            case "swarm", None if rest.startswith("drop."):
-                self.swarm_drops[rest.removeprefix("drop."),] = value
-            case "daemon", _:
-                self.daemon_events[rest,] = value
-            case _:
-                self.swarm_events[rest if area == "swarm" else name,] = value
+def _classify(name: str) -> tuple[str, tuple[str, ...]]:
+    """Return what a counter such as ``dhcp.recv_pkg`` or ``dhcp.drop.REASON`` counts, and its labels."""
+    area, _, rest = name.partition(".")
+    verb, separator, subject = rest.partition("_")
+    direction = _DIRECTIONS.get(verb) if separator else None
+    match area, direction:
+        case "dhcp" | "dhcp6" | "swarm", None if rest.startswith("drop."):
+            return f"{area}_drops", (rest.removeprefix("drop."),)
+        case "dhcp" | "dhcp6", None:
+            return f"{area}_outcomes", (rest,)
+        case "dhcp" | "dhcp6", str() if subject in _UNITS:
+            return f"{area}_{_UNITS[subject]}", (direction,)
+        case "dhcp" | "dhcp6", str():
+            return f"{area}_messages", (direction, subject)
+        case "mcast" | "direct", str() if subject in _UNITS:
+            return f"swarm_{_UNITS[subject]}", (direction, "multicast" if area == "mcast" else "unicast")
+        case "mcast" | "direct" | "swarm", str():
+            return "swarm_messages", (direction, subject)
+        case "daemon", _:
+            return "daemon_events", (rest,)
+        case _:
+            return "swarm_events", (rest if area == "swarm" else name,)
 
 
 class Measured(replies.Status, replies.Subnets):
@@ -193,34 +175,17 @@ def _ipv6(status: Measured, ipv6: replies.Status6) -> _Values:
     yield "ddhcp_dhcp6_routes", ipv6["routes"]
 
 
-def _dhcp_counters(prefix: str, counters: DhcpCounters) -> _Values:
-    yield f"{prefix}_packets_total", counters.packets
-    yield f"{prefix}_messages_total", counters.messages
-    yield f"{prefix}_drops_total", counters.drops
-    yield f"{prefix}_outcomes_total", counters.outcomes
-
-
-def _swarm_counters(counters: Counters) -> _Values:
-    yield "ddhcp_swarm_packets_total", counters.swarm_packets
-    yield "ddhcp_swarm_bytes_total", counters.swarm_bytes
-    yield "ddhcp_swarm_messages_total", counters.swarm_messages
-    yield "ddhcp_swarm_drops_total", counters.swarm_drops
-    yield "ddhcp_swarm_events_total", counters.swarm_events
-
-
 def _values(status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> _Values:
     yield from _server(status)
     yield from _pool(status)
     yield from _redundancy(status["redundancy"])
     yield from _subnet_redundancy([*status.get("subnets", ()), *status.get("subnets6", ())])
-    counters = Counters(status["statistics"])
-    yield from _dhcp_counters("ddhcp_dhcp", counters.dhcp["dhcp"])
-    yield "ddhcp_dhcp_bytes_total", counters.dhcp["dhcp"].bytes
+    counters = counter_values(status["statistics"])
+    yield from ((each.name, counters[each.name]) for each in TRAFFIC)
     if ipv6 := status.get("ipv6"):
         yield from _ipv6(status, ipv6)
-        yield from _dhcp_counters("ddhcp_dhcp6", counters.dhcp["dhcp6"])
-    yield from _swarm_counters(counters)
-    yield "ddhcp_daemon_events_total", counters.daemon_events
+        yield from ((each.name, counters[each.name]) for each in DHCP6 if each.kind == "counter")
+    yield "ddhcp_daemon_events_total", counters["ddhcp_daemon_events_total"]
     yield "ddhcp_dhcp_handling_seconds", histograms["handling"]
     yield "ddhcp_store_commit_seconds", histograms["commit"]
     yield "ddhcp_http_requests_total", requests

@@ -8,7 +8,7 @@ from ...control_protocol import commands, node_table, replies
 from ...control_protocol.client_search import FIRST_CURSORS
 from ..api.commands import API_VERSION
 from ..api.declarations import MAX_PAGE
-from .queries import MAX_STEPS, Object, Queries
+from .queries import Object, Queries
 
 COUNTS_TTL_S: Final = 2.0
 # An open page has the nodes queried again after a pause that grows with the mesh.
@@ -18,15 +18,8 @@ MAX_PAUSE_S: Final = 60.0  # the daemon keeps a result for twice as long
 
 
 async def _count_devices(queries: Queries, family: int) -> list[replies.Leases]:
-    pages: list[replies.Leases] = []
-    after: str | None = FIRST_CURSORS[family]
-    while after is not None and len(pages) < MAX_STEPS:
-        page = await queries.command(
-            commands.LEASES, everywhere=True, count=True, family=family, after=after, limit=MAX_PAGE
-        )
-        pages.append(page)
-        after = page["next"]
-    return pages
+    pages = queries.lease_pages(FIRST_CURSORS[family], count=True, family=family, limit=MAX_PAGE)
+    return [page async for page in pages]
 
 
 async def list_nodes(queries: Queries, *, search: str, sort: str, descending: bool, limit: int) -> Object:

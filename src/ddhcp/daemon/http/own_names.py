@@ -13,6 +13,7 @@ from typing import Final
 
 from ...dhcp.constants import OPT_DOMAIN_NAME
 from ...settings import Settings, dhcp, names, schema
+from ..runtime.files import read_text
 from .watched_files import Watched
 
 # Domains in which nobody on the Internet can have a name: mDNS (RFC 6762), RFC 8375, and ICANN's for private use.
@@ -80,9 +81,5 @@ def _search_domains(resolver: Path) -> list[str]:
 
 def _lines(path: Path) -> list[list[str]]:
     """Return the words of each line that has any."""
-    try:
-        with path.open(encoding="utf-8", errors="replace") as file:
-            text = file.read(_MAX_READ).lower()
-    except OSError:
-        return []
+    text = read_text(path, _MAX_READ).lower()
     return [words for line in text.splitlines() if (words := line.partition("#")[0].split())]

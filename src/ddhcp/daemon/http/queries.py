@@ -314,18 +314,10 @@ class Queries:
             unread += unread_of_family
         return {"api": API_VERSION, "clients": ranking.rows(skip), "total": ranking.total + unread, "nodes": nodes}
 
-    async def _count(self, family: int, after: object, states: set[str]) -> int:
+    async def _count(self, family: int, after: str | None, states: set[str]) -> int:
         """Count the leases of all nodes that are in one of ``states``, starting at the cursor ``after``."""
-        total = 0
-        for _ in range(MAX_STEPS):
-            if after is None:
-                break
-            answer = await self.command(
-                commands.LEASES, everywhere=True, family=family, count=True, limit=MAX_PAGE, after=after
-            )
-            total += sum(answer["states"].get(state, 0) for state in states)
-            after = answer["next"]
-        return total
+        pages = self.lease_pages(after, family=family, count=True, limit=MAX_PAGE)
+        return sum([page["states"].get(state, 0) async for page in pages for state in states])
 
     async def _subnet_leases(self, network: IPv4Network | IPv6Network, quick: bool) -> AsyncIterator[Object]:
         """Yield the pages of leases in one network. IPv4 leases come in order, so only that range is read."""
@@ -344,25 +336,30 @@ class Queries:
         """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
         if not quick:
             await self.ask_peers(family)
-        after = first or FIRST_CURSORS[family]
         limit = MAX_PAGE if about else ROWS_PER_STEP
-        for _ in range(MAX_STEPS):
-            answer = await self.command(
-                commands.LEASES, everywhere=True, family=family, limit=limit, after=after, about=about
-            )
-            yield {**answer, "leases": [with_vendor(row) for row in answer["leases"]]}
-            if answer["next"] is None:
-                return
-            after = answer["next"]
+        async for page in self.lease_pages(first or FIRST_CURSORS[family], family=family, limit=limit, about=about):
+            yield {**page, "leases": [with_vendor(row) for row in page["leases"]]}
 
-    async def ask_peers(self, family: int, *, wants_ended: bool = True) -> None:
+    async def lease_pages(self, after: str | None, **arguments: object) -> AsyncIterator[replies.Leases]:
+        """Yield the pages from the cursor ``after`` on, with what the peers have last reported."""
+        for _ in range(MAX_STEPS):
+            if after is None:
+                return
+            page = await self.command(commands.LEASES, everywhere=True, after=after, **arguments)
+            yield page
+            after = page["next"]
+
+    async def ask_peers(
+        self, family: int, *, wants_ended: bool = True, polls: int = PEER_POLLS
+    ) -> replies.QueriedNodes:
         """Have the daemon query the peers for their leases, which a request without a cursor does, and wait."""
-        for _ in range(PEER_POLLS):
+        for _ in range(polls):
             answer = await self.command(
                 commands.LEASES, everywhere=True, family=family, limit=1, fetch_ended=wants_ended
             )
             if not answer["nodes"]["waiting"]:
-                return
+                break
+        return answer["nodes"]
 
     async def explain(self, subject: str, *, wants_ended: bool = True) -> replies.Explanation:
         """Explain how an address or client is served, and by which node."""

@@ -18,7 +18,7 @@ from ...system.gil import shorten_switch_interval
 from ..api.request_queue import RequestQueue
 from ..links.interfaces import get_interface
 from ..logs.event_log import EventLog
-from ..runtime.exception_guard import MAX_REPORTED
+from ..runtime.exception_guard import MAX_REPORTED, where_raised
 from .acceptor import Acceptor
 from .access import READ_ACCESS_HINT, Access
 
@@ -129,10 +129,7 @@ class HttpServer:
 
     def _report(self, error: Exception) -> None:
         """Log an exception once per type and location. The log belongs to the main loop's thread."""
-        trace = error.__traceback__
-        while trace is not None and trace.tb_next is not None:
-            trace = trace.tb_next
-        where = f"{trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}" if trace is not None else "?"
+        where = where_raised(error)
         kind = f"{type(error).__name__} {where}"
         if kind in self._reported or len(self._reported) >= MAX_REPORTED:
             return

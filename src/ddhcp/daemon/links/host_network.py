@@ -20,6 +20,7 @@ from typing import Any, TypeVar, cast
 
 from ...core.events import Surroundings
 from ...core.state.limits import remember
+from ..runtime.files import read_text
 from .interfaces import Interface, get_interface, interface_with_address, kernel_name
 from .resolvers import DOMAIN_PORT, offers_recursion
 from .routes import route_to
@@ -91,7 +92,7 @@ def detect_network_defaults(interface: Interface) -> Surroundings:
 
 def is_forwarding(name: str) -> bool:
     """Return whether this host forwards the IPv4 packets that arrive on an interface."""
-    return _text(Path(FORWARDING.format(kernel_name(name)))).strip() == "1"
+    return read_text(Path(FORWARDING.format(kernel_name(name))), 1) == "1"
 
 
 def _is_usable(server: int, interface: Interface, *, is_router: bool) -> bool:
@@ -176,7 +177,7 @@ def _all_listeners(tables: tuple[Path, ...]) -> dict[str, int]:
 
 def _listeners(table: Path) -> Iterator[tuple[str, int]]:
     """Yield the local address, in /proc format, and the inode of each socket that is bound to the DNS port."""
-    for line in _text(table).splitlines()[1:]:
+    for line in read_text(table, max_size=-1).splitlines()[1:]:
         fields = line.split()
         if len(fields) > _INODE and fields[3] == _LISTENING:
             address, _, number = fields[1].partition(":")
@@ -188,7 +189,7 @@ def name_servers(files: tuple[Path, ...] = RESOLVER_FILES) -> list[int]:
     """Return this host's DNS resolvers, except loopback and link-local ones."""
     for path in files:
         servers = []
-        for line in _text(path, MAX_RESOLVER_BYTES).splitlines():
+        for line in read_text(path, MAX_RESOLVER_BYTES).splitlines():
             words = line.split()
             if len(words) > 1 and words[0] == "nameserver":
                 with contextlib.suppress(ValueError):
@@ -198,11 +199,3 @@ def name_servers(files: tuple[Path, ...] = RESOLVER_FILES) -> list[int]:
         if servers:
             return servers[:MAX_NAME_SERVERS]
     return []
-
-
-def _text(path: Path, max_size: int = -1) -> str:
-    try:
-        with path.open(encoding="utf-8", errors="replace") as file:
-            return file.read(max_size)
-    except OSError:
-        return ""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, MutableMapping
+from traceback import walk_tb
 
 from ..logs.event_log import EventLog
 
@@ -30,11 +31,14 @@ class ExceptionGuard:
     def report(self, error: Exception) -> None:
         """Count a caught exception, and log it if it is new."""
         self._counters["daemon.exceptions"] += 1
-        trace = error.__traceback__
-        while trace is not None and trace.tb_next is not None:
-            trace = trace.tb_next
-        where = f"{trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}" if trace is not None else "?"
+        where = where_raised(error)
         signature = f"{type(error).__name__} {where}"
         if signature not in self._reported and len(self._reported) < MAX_REPORTED:
             self._reported.add(signature)
             self._log.write(logging.ERROR, "internal-error", {"where": where, "error": str(error)}, traceback=True)
+
+
+def where_raised(error: Exception) -> str:
+    """Return the file and line of an exception's innermost frame."""
+    frames = list(walk_tb(error.__traceback__))
+    return f"{frames[-1][0].f_code.co_filename}:{frames[-1][1]}" if frames else "?"

@@ -17,7 +17,7 @@ from ....control_protocol.ipv6_subjects import MAX_SUBJECT
 from ....settings.addresses import read_mac
 from ...api.arguments import Arguments, RequestError, address_argument
 from ...api.declarations import MAX_PAGE
-from ..queries import MAX_STEPS, ROWS_PER_STEP, Object, Queries
+from ..queries import ROWS_PER_STEP, Object, Queries
 from .subnets import Subnets
 from .wire import MAX_U32, changed, listing, not_found, octets_argument, reply, text_argument, u32_argument
 
@@ -35,15 +35,6 @@ class Incomplete(RequestError):
     """Some leases are unknown. This is an error, since API clients would conclude from a list that they have ended."""
 
 
-async def ask_peers(queries: Queries) -> replies.QueriedNodes:
-    """Have the node ask its peers for their leases, and return the summary of who has answered."""
-    for _ in range(_POLLS):
-        nodes = (await queries.command(commands.LEASES, everywhere=True, limit=1))["nodes"]
-        if not nodes["waiting"]:
-            break
-    return nodes
-
-
 def _require_complete(nodes: replies.QueriedNodes) -> None:
     if nodes["too_many_clients"]:
         raise Incomplete("the list of leases is incomplete: the other servers have more than this one collects")
@@ -57,13 +48,10 @@ def _require_complete(nodes: replies.QueriedNodes) -> None:
 
 
 async def _rows(queries: Queries, first: str, about: str | None) -> AsyncIterator[replies.Lease]:
-    after: str | None = first
-    for _ in range(MAX_STEPS):
-        limit = MAX_PAGE if about else ROWS_PER_STEP
-        page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=limit, about=about)
+    async for page in queries.lease_pages(first, limit=MAX_PAGE if about else ROWS_PER_STEP, about=about):
         for row in page["leases"]:
             yield cast("replies.Lease", row)  # the request does not ask for IPv6
-        if (after := page["next"]) is None:
+        if page["next"] is None:
             return
     raise Incomplete("the list of leases is incomplete: it is too long; use lease4-get-page")
 
@@ -79,7 +67,7 @@ async def _find(
     """
 
     async def scan() -> list[Object]:
-        nodes = await ask_peers(queries)
+        nodes = await queries.ask_peers(4, polls=_POLLS)
         subnets = await Subnets.of(queries)
         now = int(time.time())
         found: list[Object] = []
