@@ -14,7 +14,7 @@ def count_leases(status: Mapping[str, Any]) -> tuple[int, int]:
     Partners lease from each other's blocks, so for a partner all stored leases count. For any other node, only the
     leases in its own blocks count.
     """
-    if any(peer["partner"] for peer in status.get("redundancy", {}).get("peers", ())):
-        return status["redundancy"]["leases"], status["redundancy"].get("leases6", 0)
-    ipv6 = status.get("ipv6")
+    if any(peer["partner"] for peer in status["redundancy"]["peers"]):
+        return status["redundancy"]["leases"], status["redundancy"]["leases6"]
+    ipv6 = status["ipv6"]
     return status["leases"]["leased"], ipv6["leases"]["leased"] if ipv6 else 0

@@ -21,7 +21,7 @@ T = TypeVar("T")
 R = TypeVar("R", bound=Row)
 
 _MAX_LISTED: Final = 5
-_AMBIGUITY: Final = re.compile(r"\d+ devices are called ")  # released daemons begin the error with these words too
+_AMBIGUITY: Final = re.compile(r"\d+ devices are called ")
 
 
 class AmbiguousName(ValueError):

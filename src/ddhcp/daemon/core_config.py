@@ -241,10 +241,8 @@ def node_config(
     raise_problems(settings, policy_problems(settings))
     try:
         policy = _with_implied_networks(make_policy(settings), settings, network, clients)
-    except ConfigError as error:
-        raise StartError(str(error)) from None
-    raise_problems(settings, pool_problems(settings, policy, pool, _served_links(settings, policy, network, clients)))
-    try:
+        links = _served_links(settings, policy, network, clients)
+        raise_problems(settings, pool_problems(settings, policy, pool, links))
         return NodeConfig(
             pool=pool.including(policy.spans(pool.spans)),
             block_timeout_s=settings[schema.BLOCK_TIMEOUT],

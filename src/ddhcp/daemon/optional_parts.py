@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ..core import Node
@@ -39,53 +40,38 @@ if TYPE_CHECKING:  # optional components are imported on first use
     from .names.service import NameService
 
 
+@dataclass(eq=False, repr=False)
 class OptionalParts:
     """HTTP, host names, alerts and prefix routes. Each is None until it is opened."""
 
-    def __init__(
-        self,
-        node: Node,
-        log: EventLog,
-        store: Store,
-        config: ConfigManager,
-        api: Api,
-        *,
-        guarded: GuardedNode,
-        committer: Committer,
-        effect_runner: EffectRunner,
-        links: Links,
-        name_exchange: NameExchange,
-        hooks: Hooks,
-        timed: TimedParts,
-        watch: Callable[[int, Callback], None],
-    ) -> None:
-        self._node = node
-        self._log = log
-        self._store = store
-        self._config = config
-        self._api = api
-        self._guarded = guarded
-        self._committer = committer
-        self._effect_runner = effect_runner
-        self._links = links
-        self._name_exchange = name_exchange
-        self._hooks = hooks
-        self._timed = timed
-        self._watch = watch
-        self.request_queue: RequestQueue | None = None
-        self._http: HttpServer | None = None
-        self.names: NameService | None = None
-        self._alerts: Alerts | None = None
-        self._new_devices: NewDevices | None = None
-        self.routes: PrefixRoutes | None = None
-        self.access: Access | None = None
+    node: Node
+    log: EventLog
+    store: Store
+    config: ConfigManager
+    api: Api
+    guarded: GuardedNode
+    committer: Committer
+    effect_runner: EffectRunner
+    links: Links
+    name_exchange: NameExchange
+    hooks: Hooks
+    timed: TimedParts
+    watch: Callable[[int, Callback], None]
+
+    request_queue: RequestQueue | None = None
+    names: NameService | None = None
+    routes: PrefixRoutes | None = None
+    access: Access | None = None
+    _http: HttpServer | None = None
+    _alerts: Alerts | None = None
+    _new_devices: NewDevices | None = None
 
     def start(self) -> None:
         """Start the parts that the settings ask for, once the node is restored."""
         if self._http is not None:
             self._http.start()
-        self.configure_names(self._config.effective.settings)
-        self.configure_alerts(self._config.effective.settings)
+        self.configure_names(self.config.effective.settings)
+        self.configure_alerts(self.config.effective.settings)
 
     def close(self) -> None:
         """Release the resources of the open parts."""
@@ -98,21 +84,21 @@ class OptionalParts:
         from .links.dhcp6.prefix_routes import PrefixRoutes
         from .links.dhcp6.route_table import RouteTable
 
-        node = self._node
-        routes = PrefixRoutes(RouteTable(), node.lease_at, lambda: node.config.policy, self._log)
-        self.routes = self._links.prefix_routes = routes
-        self._effect_runner.row_listeners.append(routes.on_row)
-        self._effect_runner.listeners.append(routes.on_hook)
+        node = self.node
+        routes = PrefixRoutes(RouteTable(), node.lease_at, lambda: node.config.policy, self.log)
+        self.routes = self.links.prefix_routes = routes
+        self.effect_runner.row_listeners.append(routes.on_row)
+        self.effect_runner.listeners.append(routes.on_hook)
 
         # While the node awaits its rebuild after an internal error, its leases must not decide about routes.
         def deadline() -> float | None:
-            return None if self._guarded.is_broken else routes.deadline()
+            return None if self.guarded.is_broken else routes.deadline()
 
         def run(now: float) -> None:
-            if not self._guarded.is_broken:
+            if not self.guarded.is_broken:
                 routes.run(now)
 
-        self._timed.add(deadline, run)
+        self.timed.add(deadline, run)
 
     def open_http(self, settings: Settings, access: Access) -> None:
         """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
@@ -122,25 +108,25 @@ class OptionalParts:
 
         listen = parse_listen(settings[schema.HTTP_LISTEN] or "")
         own_names = OwnNames(
-            settings[schema.HTTP_NAMES], lambda: self._config.effective.settings, access.certificate_names
+            settings[schema.HTTP_NAMES], lambda: self.config.effective.settings, access.certificate_names
         )
         request_queue = self._open_request_queue()
-        histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
-        http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=own_names, access=access)
-        self._api.cluster.evidence.dashboard = lambda: http.url(self._links.client_names)
+        histograms = {"handling": self.effect_runner.handling, "commit": self.committer.durations}
+        http = self._http = HttpServer(listen, request_queue, self.log, histograms, names=own_names, access=access)
+        self.api.cluster.evidence.dashboard = lambda: http.url(self.links.client_names)
         self.access = access
-        self._api.health.tokens = access.tokens
+        self.api.health.tokens = access.tokens
 
     def open_names(self, config: NamesConfig) -> None:
         """Start publishing the clients' host names. Raises :class:`~ddhcp.console.errors.StartError`."""
         from .names.service import NameService
 
-        self._effect_runner.listeners.append(self._name_exchange.leases.note_hook)
+        self.effect_runner.listeners.append(self.name_exchange.leases.note_hook)
         self.names = NameService(
-            config, self._node, self._name_exchange, store=self._store.path, request_queue=self._open_request_queue(),
-            log=self._log, clock=boot_time,
+            config, self.node, self.name_exchange, store=self.store.path, request_queue=self._open_request_queue(),
+            log=self.log, clock=boot_time,
         )  # fmt: skip
-        self._timed.add(self.names.deadline, self.names.run)
+        self.timed.add(self.names.deadline, self.names.run)
 
     def configure_names(self, settings: Settings) -> None:
         """Apply the settings for host names."""
@@ -157,30 +143,30 @@ class OptionalParts:
         if self._alerts is None and schema.wants_alerts(settings):
             from .alerts.service import Alerts
 
-            health = self._api.health
-            background = self._config.runtime.background
-            dashboard = self._api.cluster.evidence.dashboard
+            health = self.api.health
+            background = self.config.runtime.background
+            dashboard = self.api.cluster.evidence.dashboard
             self._alerts = Alerts(
-                self._node, health, self._log, self._hooks, background, self._store.path, dashboard=dashboard
+                self.node, health, self.log, self.hooks, background, self.store.path, dashboard=dashboard
             )
             health.alerts = self._alerts
-            self._timed.add(self._alerts.deadline, self._alerts.run)
+            self.timed.add(self._alerts.deadline, self._alerts.run)
         if self._alerts is not None:
             self._alerts.configure(settings)
-        self.configure_new_devices(self._config.effective.settings)
+        self.configure_new_devices(self.config.effective.settings)
 
     def configure_new_devices(self, settings: Settings) -> None:
         """Apply the settings for notices of new devices."""
-        path = self._store.path and stored_files.DEVICES.beside(self._store.path)
+        path = self.store.path and stored_files.DEVICES.beside(self.store.path)
         is_wanted = settings[schema.NEW_DEVICES] or "new-device" in settings[schema.HOOK_EVENTS]
         if self._new_devices is None and self._alerts is not None and is_wanted:
             from .alerts.new_devices import NewDevices
 
             self._new_devices = NewDevices(
-                self._node, self._api.cluster.evidence, self._alerts, self._config.runtime.background, path, boot_time
+                self.node, self.api.cluster.evidence, self._alerts, self.config.runtime.background, path, boot_time
             )
-            self._effect_runner.row_listeners.append(self._new_devices.on_row)
-            self._timed.add(self._new_devices.deadline, self._new_devices.run)
+            self.effect_runner.row_listeners.append(self._new_devices.on_row)
+            self.timed.add(self._new_devices.deadline, self._new_devices.run)
         if self._new_devices is not None:
             self._new_devices.configure(settings)
         elif path is not None and not is_wanted:
@@ -191,7 +177,7 @@ class OptionalParts:
     def _open_request_queue(self) -> RequestQueue:
         """Return the queue through which other threads have work done in the event loop; create it on first use."""
         if self.request_queue is None:
-            self.request_queue = RequestQueue(self._api)
-            self._watch(self.request_queue.fileno(), self.request_queue.run)
-            self._timed.add(self.request_queue.deadline, self.request_queue.run)
+            self.request_queue = RequestQueue(self.api)
+            self.watch(self.request_queue.fileno(), self.request_queue.run)
+            self.timed.add(self.request_queue.deadline, self.request_queue.run)
         return self.request_queue

@@ -140,8 +140,9 @@ def _run(
     access = _http_access(settings)
     control = _control_path(settings)  # default paths follow the invoking user, even with --user
     store = _store_path(settings, config.pool)
-    shared_file = config_file(settings, store)
-    shared = ConfigManager(settings, shared_file, _config_builder(local_only.settings, config, clients))
+    shared = ConfigManager(
+        settings, config_file(settings, store), _config_builder(local_only.settings, config, clients)
+    )
     config = replace(shared.effective.config, keys=config.keys)  # from here on with the shared entries
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
@@ -157,7 +158,6 @@ def _run(
         reloader = _reloader(invocation, settings, shared)
         parts = _make_parts(shared, config, store, hook, log, service, reloader, registry)
         loop = Loop(parts)
-        stack.callback(shared_file.close)
         stack.callback(loop.close)
         if store is not None and not settings[schema.STORE_PATH]:
             link_legacy_store(store, store_name(settings))

@@ -91,10 +91,8 @@ def test_a_file_that_was_removed_or_emptied_is_written_whole(saved: Saved, is_re
     assert saved.restart() == saved.states[-1]
 
 
-def test_an_earlier_version_reads_the_snapshot_and_after_a_stop_everything(saved: Saved) -> None:
+def test_small_changes_leave_the_snapshot_alone(saved: Saved) -> None:
     assert set(decode(saved.path.read_bytes())) == set(saved.states[0].records.values())
-    saved.file.close()
-    assert set(decode(saved.path.read_bytes())) == set(saved.states[-1].records.values())
 
 
 def test_the_appended_changes_are_limited(saved: Saved, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -125,7 +123,6 @@ def test_a_stop_after_a_refused_change_keeps_the_earlier_ones(saved: Saved) -> N
         saved.change("refused")
     saved.path.rmdir()
     aside.rename(saved.path)
-    saved.file.close()
     assert saved.restart() == saved.states[-1]
 
 

@@ -189,11 +189,10 @@ class ClientCommands:
         hosts = []
         row_labels = []
         for number, row in enumerate(rows, 1):
-            # In a row without "place", "label" names the row in errors.
-            place = string_argument(row, "place" if "place" in row else "label", MAX_SEARCH) or f"row {number}"
+            place = string_argument(row, "place", MAX_SEARCH) or f"row {number}"
             try:
                 hosts.append(self._read_host(row))
-                row_labels.append(label_argument(row, as_given=self._all_nodes_have_key()) if "place" in row else None)
+                row_labels.append(label_argument(row, as_given=self._all_nodes_have_key()))
             except RequestError as error:
                 raise RequestError(f"{place}: {error}", error.kind) from None
             places.append(place)

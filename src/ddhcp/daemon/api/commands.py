@@ -94,13 +94,13 @@ class Api:
         handlers = (
             _serve(commands.STATUS, lambda arguments: health.status(shared=arguments["shared"])),
             _serve(commands.CHECK, lambda arguments: health.check(keeps_result=arguments["keep"])),
-            _serve(commands.STATISTICS, self._statistics),
+            _serve(commands.STATISTICS, lambda arguments: {"statistics": self.host.statistics()}),
             _serve(commands.BLOCKS, self._blocks),
             _serve(commands.MAP, self._map),
             _serve(commands.LEASES, self._leases),
             _serve(commands.LATEST_LEASES, lambda arguments: self._latest[asks_for_ipv6(arguments)].answer(clock())),
             _serve(commands.REFUSED, self._refused),
-            _serve(commands.PEERS, self._peers),
+            _serve(commands.PEERS, lambda arguments: list_peers(node, cluster, arguments["limit"], clock())),
             _serve(commands.SUBNETS, self._subnets),
             _serve(commands.EVENTS, lambda arguments: recent.page(arguments.get("after"), arguments["limit"])),
             _serve(commands.EXPLAIN, self._explain),
@@ -136,9 +136,9 @@ class Api:
             _serve(commands.END_WAIT, lambda arguments: end_waits(node, self._feed(arguments), clock())),
             _serve(commands.PARTNER_SETUP, self._partner_setup),
             _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(health.alerts)),
-            _serve(commands.ROTATE_KEY, self._rotate_key),
+            _serve(commands.ROTATE_KEY, lambda arguments: rotate_key(node, cluster, arguments["step"], clock())),
             _serve(commands.DRAIN, self._drain),
-            _serve(commands.RELOAD, self._reload),
+            _serve(commands.RELOAD, lambda arguments: self.host.reload(dry_run=arguments["dry_run"])),
         )
         self._commands = dict(handlers)
 
@@ -241,9 +241,6 @@ class Api:
 
     # --- read-only commands ---------------------------------------------------------------------
 
-    def _statistics(self, arguments: Arguments) -> replies.Statistics:
-        return {"statistics": self.host.statistics()}
-
     def _subnets(self, arguments: Arguments) -> replies.Subnets:
         node = self._node
         now = self._clock()
@@ -341,9 +338,6 @@ class Api:
             self._node, self.host.shared_config.effective.settings, self.clients, self.cluster.evidence
         )
         return list_refused(self._node, free, arguments, self._clock())
-
-    def _peers(self, arguments: Arguments) -> replies.Peers:
-        return list_peers(self._node, self.cluster, arguments["limit"], self._clock())
 
     def _explain(self, arguments: Arguments) -> replies.LocalExplanation:
         """Explain the subject, tried as an IPv6 address, a DUID, a MAC address or name, and last an IPv4 address."""
@@ -500,9 +494,6 @@ class Api:
         mesh = MeshNodes(self._node, self._node.inspect.peers(now), self.cluster, now)
         return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, now, mesh.missing)
 
-    def _rotate_key(self, arguments: Arguments) -> Deferred[replies.KeyRotated]:
-        return rotate_key(self._node, self.cluster, arguments["step"], self._clock())
-
     def _drain(self, arguments: Arguments) -> replies.Draining:
         """Begin to stop. ``takers`` counts the peers that run ddhcp, and so could take this node's leases over."""
         own_blocks = self._node.inspect.totals().blocks[BlockState.OURS]
@@ -511,9 +502,6 @@ class Api:
         if is_draining:
             self.host.drain()
         return {"draining": is_draining, "blocks": own_blocks, "takers": takers}
-
-    def _reload(self, arguments: Arguments) -> replies.Reloaded | Deferred[replies.Reloaded]:
-        return self.host.reload(dry_run=arguments["dry_run"])
 
 
 def _serve(command: Command[Reply], handler: Handler[Reply]) -> tuple[str, Handler[Any]]:

@@ -123,10 +123,6 @@ class ControlSocket:
             except (ConnectionRefusedError, FileNotFoundError):
                 self.path.unlink(missing_ok=True)
                 return
-            except OSError as error:
-                raise StartError(
-                    f"control socket {self.path}: {error.strerror or error}; name another with -C"
-                ) from None
         raise StartError(
             f"another ddhcp answers on control socket {self.path}; stop it, or use -C PATH for a second one"
         )

@@ -7,14 +7,12 @@ from collections.abc import Iterator, Sequence
 from ...console.durations import at_most, duration, is_endless
 from ...console.phrases import MAX_NAMED, counted, listed
 from ...control_protocol import commands
-from ...core import Node, dotted
+from ...core import Node
 from ...core.authority.waits import REASONS
 from ...core.inspection.redundancy import RECOVERING
 from ...core.inspection.service import NO_ADDRESS_REASONS, SHORTAGE_OVER, ContestedAddress, Unserved
-from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
-from ...primitives.identifiers import Address
-from ..rows import mac_text
+from ..rows import leased_text, mac_text
 from .findings import LOST_CONTACT, SHORTAGES, Impact
 from .occurrences import Finding, finding
 from .redundancy import label, partners_waits
@@ -166,13 +164,10 @@ def _client(node: Node, chaddr: bytes) -> str:
     return mac_text(chaddr) if client is None else client.duid.hex(":")
 
 
-def _address(node: Node, address: Address) -> str:
-    """Format an IPv4 address, or the IPv6 address or prefix for which a number from ``FIRST_SLOT`` on stands."""
-    return dotted(address) if address < FIRST_SLOT else str(node.inspect.slots.prefix_at(address))
-
-
 def _contested(node: Node, found: Sequence[ContestedAddress]) -> Finding:
-    clients = [f"{_client(node, x.chaddr) or 'a client'} ({_address(node, x.address)})" for x in found[:MAX_NAMED]]
+    clients = [
+        f"{_client(node, x.chaddr) or 'a client'} ({leased_text(node.inspect, x.address)})" for x in found[:MAX_NAMED]
+    ]
     left = at_most(max(each.left_s for each in found))
     return finding(
         "addresses-contested",

@@ -113,7 +113,7 @@ def describe(edit: Record, origin: Origin, difference: Difference) -> Record:
 def completed(shared: RecordMap) -> RecordMap:
     """Return the records with an up-to-date change log.
 
-    Nodes of version 0.3 keep no log, so their changes are added here. The oldest changes beyond the limit are dropped.
+    Edits whose own record is missing, as in an old file, are added. The oldest changes beyond the limit are dropped.
     """
     logged = _newest_first(shared)
     # Edits before the oldest logged one are not added, because later edits have overwritten some of their records.

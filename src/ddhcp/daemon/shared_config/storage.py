@@ -1,14 +1,12 @@
 """Persists the shared configuration in a file beside the lease database.
 
-The file is a snapshot of all records, followed by one section in the same encoding for each later change. Versions up
-to 0.4.0 read only the snapshot, so the daemon merges the later sections into the snapshot when it stops.
+The file is a snapshot of all records, followed by one section in the same encoding for each later change.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-import threading
 import time
 from pathlib import Path
 from typing import Final
@@ -33,7 +31,6 @@ class ConfigFile:
         self._saved: RecordMap | None = None  # what the file holds; None if unknown, as after a failed write
         self._size = 0  # of the file, as saved
         self._appended = self._appended_bytes = 0
-        self._lock = threading.Lock()
 
     def load(self) -> RecordMap:
         """Read the shared configuration file.
@@ -63,23 +60,14 @@ class ConfigFile:
         """Store the shared configuration atomically and durably. Raises OSError."""
         if self._path is None:
             return
-        with self._lock:
-            saved = self._saved
-            self._saved = None
-            changed = None if saved is None else shared.changed_since(saved.digests)
-            # Append only the changed records if they are known and few. Otherwise write a new snapshot.
-            room = min(MAX_APPENDED, MAX_RECORDS - len(shared.records)) - self._appended
-            if changed is None or len(changed) > room or not self._append(self._path, shared, changed):
-                self._replace(self._path, shared)
-            self._saved = shared
-
-    def close(self) -> None:
-        """Fold the appended changes into the snapshot, if the disk allows it."""
-        with self._lock, contextlib.suppress(OSError):
-            saved = self._saved
-            self._saved = None
-            if self._path is not None and saved is not None and self._appended:
-                self._replace(self._path, saved)
+        saved = self._saved
+        self._saved = None
+        changed = None if saved is None else shared.changed_since(saved.digests)
+        # Append only the changed records if they are known and few. Otherwise write a new snapshot.
+        room = min(MAX_APPENDED, MAX_RECORDS - len(shared.records)) - self._appended
+        if changed is None or len(changed) > room or not self._append(self._path, shared, changed):
+            self._replace(self._path, shared)
+        self._saved = shared
 
     def _append(self, path: Path, shared: RecordMap, keys: set[str]) -> bool:
         """Append the records of ``keys``. Returns False if the file is full, gone, or not the one that was saved."""
