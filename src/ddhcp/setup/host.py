@@ -6,23 +6,16 @@ uses itself.
 
 from __future__ import annotations
 
-import contextlib
 import socket
-import struct
 from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, ip_address
 
 from ..console.errors import StartError
 from ..daemon.core_config import UNNUMBERED
+from ..daemon.links import netlink
 from ..daemon.links.host_network import default_gateway, detect_network_defaults
-from ..daemon.links.interfaces import (
-    Interface,
-    NetlinkClient,
-    get_interface,
-    interface_with_address,
-    interfaces_with_ipv4,
-)
+from ..daemon.links.interfaces import Interface, get_interface, interface_with_address, interfaces_with_ipv4
 from ..daemon.links.miswiring import port_advice
 from ..daemon.links.resolvers import offers_recursion
 from ..daemon.links.routes import route_to
@@ -30,11 +23,6 @@ from ..daemon.links.routes import route_to
 IPV6_ONLY_REMEDY = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"
 ANSWER_S = 1.0  # how long to wait for a resolver's answer
 
-_RTM_NEWADDR = 20
-_RTM_GETADDR = 22
-_NLM_F_DUMP = 0x300
-_ADDRESS_INFO = struct.Struct("=BBBBi")  # ifaddrmsg: family, prefix length, flags, scope, index
-_IFA_F_PERMANENT = 0x80
 _RT_SCOPE_LINK = 253
 
 
@@ -129,8 +117,6 @@ def interface_on_link_with(address: IPv4Address) -> str | None:
 
 def has_dynamic_address(interface: Interface) -> bool:
     """Return whether all IPv4 addresses of the interface but link-local ones expire, as those from a DHCP client do."""
-    with contextlib.closing(NetlinkClient()) as kernel:
-        answer = kernel.request(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_INET, 0, 0, 0, 0))
-    addresses = (_ADDRESS_INFO.unpack_from(body) for kind, body in answer if kind == _RTM_NEWADDR)
-    own = [flags for _, _, flags, scope, index in addresses if index == interface.index and scope != _RT_SCOPE_LINK]
-    return bool(own) and not any(flags & _IFA_F_PERMANENT for flags in own)
+    ipv4 = [each for each in netlink.addresses(interface.index) if len(each.packed) == 4]
+    own = [each for each in ipv4 if each.scope != _RT_SCOPE_LINK]
+    return bool(own) and not any(each.flags & netlink.IFA_F_PERMANENT for each in own)

@@ -14,7 +14,8 @@ from pathlib import Path
 import pytest
 from pyroute2 import IPRoute
 
-from ddhcp.daemon.links.interfaces import ChangeMonitor, get_interface
+from ddhcp.daemon.links.interfaces import get_interface
+from ddhcp.daemon.links.netlink import ChangeMonitor
 from ddhcp.testbed.waiting import wait_until
 
 TIMEOUT_S = 10

@@ -30,9 +30,10 @@ from .dhcp6_status import Dhcp6Status
 from .host_network import SURVEY
 from .icmp_probe import IcmpProber
 from .intake import Intake
-from .interfaces import ChangeMonitor, Interface, get_interface
+from .interfaces import Interface, get_interface
 from .link_states import UP, LinkStates, interface_fault
 from .miswiring import dead_port_advice
+from .netlink import ChangeMonitor
 from .next_node import NextNode
 from .peer_links import PeerLinks
 from .receive_queue import ReceiveQueue

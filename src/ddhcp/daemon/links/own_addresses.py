@@ -18,11 +18,11 @@ from ...core.events import MachineAddresses
 from ...core.state.limits import remember
 from ...primitives.identifiers import Address
 from ...swarm import InterfaceAddress
-from .interfaces import ChangeMonitor, all_addresses, hardware_addresses, kernel_name
+from . import netlink
+from .interfaces import kernel_name
 
 MAX_FORMER: Final = 256  # addresses that are gone; the oldest is forgotten
 _IFA_F_DEPRECATED: Final = 0x20
-_IFA_F_PERMANENT: Final = 0x80
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +48,7 @@ class OwnAddresses:
 
     def __init__(self, client_names: Callable[[], Collection[str]]) -> None:
         self._client_names = client_names
-        self._monitor = ChangeMonitor()
+        self._monitor = netlink.ChangeMonitor()
         self.current = MachineAddresses(())
         self.on_change: Callable[[MachineAddresses], None] = lambda addresses: None
         self._of_machine: set[IPv4Address | IPv6Address] = set()
@@ -68,7 +68,7 @@ class OwnAddresses:
             self._monitor.drain()
             wanted = {kernel_name(name): name for name in self._client_names()}
             names = {index: wanted[name] for index, name in socket.if_nameindex() if name in wanted}
-            current = [(index, ip_address(address), flags) for index, address, flags, _ in all_addresses()]
+            current = [(each.ifindex, ip_address(each.packed), each.flags) for each in netlink.addresses()]
             self._of_machine = {address for _, address, _ in current}
             for each in self._present:
                 if each.address not in self._of_machine:
@@ -78,7 +78,7 @@ class OwnAddresses:
                 OwnAddress(
                     names[index],
                     address,
-                    is_dynamic=not flags & _IFA_F_PERMANENT,
+                    is_dynamic=not flags & netlink.IFA_F_PERMANENT,
                     is_deprecated=bool(flags & _IFA_F_DEPRECATED),
                     machine_macs=self._macs,
                 )
@@ -90,7 +90,7 @@ class OwnAddresses:
         """Report changed addresses, each given with the index of its interface."""
         if addresses == self._reported:
             return
-        macs = hardware_addresses()
+        macs = {device.ifindex: device.mac for device in netlink.devices() if device.mac}
         self._macs = frozenset(macs.values())
         self._reported = addresses
         ipv4 = [(Address(int(each)), macs.get(index, bytes(6))) for index, each in addresses if each.version == 4]

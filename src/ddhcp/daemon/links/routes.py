@@ -6,7 +6,6 @@ arriving on an interface through which no route leads to that address.
 
 from __future__ import annotations
 
-import contextlib
 import socket
 import struct
 import sys
@@ -17,13 +16,12 @@ from typing import Final
 
 from ...core.policy import network_of
 from ...core.state.limits import remember
-from .interfaces import Interface, NetlinkClient, read_attributes
+from .interfaces import Interface
+from .netlink import ask, attribute, number_in, read_attributes
 
 _RTM_GETROUTE = 26
-_RTM_NEWROUTE = 24
 _RTM_F_FIB_MATCH = 0x2000  # return the matching routing table entry (Linux 4.13)
 _ROUTE_INFO = struct.Struct("=BBBBBBBBI")  # rtmsg: family, two prefix lengths, TOS, table, protocol, scope, type, flags
-_ATTRIBUTE = struct.Struct("=HH")
 _RTA_DST = 1
 _RTA_OIF = 4
 _RTA_GATEWAY = 5
@@ -52,22 +50,17 @@ def route_to(address: int, via: int = 0) -> Route | None:
     family, size = (socket.AF_INET6, 16) if address >> 32 else (socket.AF_INET, 4)
     wanted = address.to_bytes(size, "big")
     query = _ROUTE_INFO.pack(family, 8 * size, 0, 0, 0, 0, 0, 0, _RTM_F_FIB_MATCH)
-    query += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(wanted), _RTA_DST) + wanted
+    query += attribute(_RTA_DST, wanted)
     if via:
-        query += _ATTRIBUTE.pack(_ATTRIBUTE.size + 4, _RTA_OIF) + via.to_bytes(4, sys.byteorder)
+        query += attribute(_RTA_OIF, via.to_bytes(4, sys.byteorder))
     try:
-        with contextlib.closing(NetlinkClient()) as kernel:
-            answer = kernel.request(_RTM_GETROUTE, 0, query)
+        (body,) = ask(_RTM_GETROUTE, 0, query)
     except OSError:
         return None
-    for kind, body in answer:
-        if kind == _RTM_NEWROUTE:
-            attributes = dict(read_attributes(body, _ROUTE_INFO.size))
-            index = int.from_bytes(attributes.get(_RTA_OIF, b""), sys.byteorder)
-            gateway = int.from_bytes(attributes.get(_RTA_GATEWAY, b""), "big")
-            prefix_len = body[1]  # rtm_dst_len
-            return Route(index, gateway, prefix_len, _next_hops(attributes.get(_RTA_MULTIPATH, b"")))
-    return None
+    attributes = dict(read_attributes(body, _ROUTE_INFO.size))
+    gateway = int.from_bytes(attributes.get(_RTA_GATEWAY, b""), "big")
+    prefix_len = body[1]  # rtm_dst_len
+    return Route(number_in(attributes, _RTA_OIF), gateway, prefix_len, _next_hops(attributes.get(_RTA_MULTIPATH, b"")))
 
 
 def _next_hops(value: bytes) -> tuple[int, ...]:
