@@ -17,9 +17,10 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.console.durations import duration
 from ddhcp.console.output import EXIT_BROKEN_PIPE
 from ddhcp.control_protocol.protocol import ERROR_PREFIX, Command, Request
-from ddhcp.ctl.formatting import duration, safe
+from ddhcp.ctl.formatting import safe
 from support.ctl_answers import (
     ANSWERS,
     EVENT,
@@ -27,6 +28,7 @@ from support.ctl_answers import (
     LEASE,
     Run,
     daemon,
+    encoded,
     modern,
     run,
 )
@@ -146,9 +148,11 @@ def test_lists_are_paginated(run: Run, daemon: Daemon) -> None:
     pages = {None: first, "10.0.0.97": first, "10.0.0.98": ([], "10.0.1.0"), "10.0.1.0": (["10.0.1.5"], None)}
 
     def answer(request: Request) -> bytes:
+        if request.arguments.get("family") == 6:
+            return encoded(request, {})
         addresses, following = pages[request.arguments.get("after")]  # type: ignore[index]
         leases = [LEASE | {"address": a} for a in addresses]
-        return json.dumps({"leases": leases, "count": len(leases), "next": following}).encode()
+        return encoded(request, {"leases": leases, "count": len(leases), "next": following})
 
     daemon.answer = answer
     _, out, _ = run("leases", "--json")
@@ -258,7 +262,7 @@ def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
     def answer(request: Request) -> bytes:
         asked = request.arguments
         if asked["command"] == "leases":
-            return json.dumps({"leases": [] if asked.get("family") == 6 else rows, "next": None}).encode()
+            return encoded(request, {"leases": rows, "next": None})
         if asked["subject"] == "10.0.0.1":
             return json.dumps({"address": "10.0.0.1", "because": ["It is the printer's."], "decisions": []}).encode()
         return ERROR_PREFIX + b"this is neither an IPv4 address nor a hardware address\n"

@@ -13,15 +13,16 @@ from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with
 from ddhcp.control_protocol.explanation import with_location
 from ddhcp.control_protocol.protocol import Request
 from ddhcp.control_protocol.vendors import vendor_of
-from support.ctl_answers import Daemon, Run, daemon, run  # noqa: F401 (fixtures)
+from support.ctl_answers import Daemon, Run, daemon, encoded, run  # noqa: F401 (fixtures)
 
 PI = "B8:27:EB:00:00:01"
+NO_HISTORY: dict[str, Any] = {"history": [], "history6": [], "silent": [], "kept_s": 3600}
 
 
 def row(address: str, name: str | None, node: str = "roof", heard_s: int | None = 5, **more: Any) -> dict[str, Any]:
     return {
         "address": address, "mac": PI, "hostname": name, "state": "leased", "expires_in_s": 200, "at": None,
-        "lessor": "fe80::2", "node": node, "there_s": 60, "heard_ago_s": heard_s,
+        "lessor": "fe80::2", "node": node, "there_s": 60, "heard_ago_s": heard_s, "hardware_address": PI,
     } | more  # fmt: skip
 
 
@@ -74,7 +75,7 @@ def test_explain_omits_local_failure_if_a_peer_granted_the_lease() -> None:
 def answering(asked: list[dict[str, Any]], **answers: dict[str, Any]) -> Any:
     def answer(request: Request) -> bytes:
         asked.append(request.arguments)
-        return json.dumps(answers[str(request.arguments["command"]).replace("-", "_")]).encode()
+        return encoded(request, answers[str(request.arguments["command"]).replace("-", "_")])
 
     return answer
 
@@ -149,25 +150,27 @@ def test_rows_beyond_the_limit_are_counted_not_fetched(run: Run, daemon: Daemon)
     sent: list[dict[str, Any]] = []
 
     def answer(request: Request) -> bytes:
+        if request.arguments.get("family") == 6:
+            return encoded(request, {})
         after = str(request.arguments.get("after", "10.0.0.1"))
         rows = [row(f"10.0.0.{host}", "phone") for host in range(int(after.rpartition(".")[2]), 10)]
         if request.arguments.get("count"):
             return json.dumps({"leases": [], "count": len(rows), "next": None}).encode()
         shown = rows[: int(str(request.arguments["limit"]))]
         sent.extend(shown)
-        return json.dumps({"leases": shown, "next": rows[len(shown)]["address"], "nodes": {}}).encode()
+        return encoded(request, {"leases": shown, "next": rows[len(shown)]["address"]})
 
     daemon.answer = answer
     _, out, err = run("leases", "--limit", "2")
     assert out.count("phone") == 2
     assert "7 more are not shown" in err
-    assert len(sent) == 4  # two extra rows: the requests that start the peer query for each family
+    assert len(sent) == 3  # the request that starts the peer query fetches one more
 
 
 def test_history_at_a_time_of_day(run: Run, daemon: Daemon) -> None:  # noqa: F811
     asked: list[dict[str, Any]] = []
     past = {"address": "10.0.0.9", "mac": PI, "began_at": 1e9, "heard_at": 1e9 + 60, "ended_at": None}
-    daemon.answer = answering(asked, history={"history": [past]})
+    daemon.answer = answering(asked, history=NO_HISTORY | {"history": [past]})
     status, out, _ = run("history", "10.0.0.9", "--at", "14:12")
     assert (status, PI in out) == (0, True)
     at = asked[0]["at"]
@@ -178,7 +181,7 @@ def test_history_at_a_time_of_day(run: Run, daemon: Daemon) -> None:  # noqa: F8
 
 def test_history_accepts_a_one_digit_hour_with_seconds(run: Run, daemon: Daemon) -> None:  # noqa: F811
     asked: list[dict[str, Any]] = []
-    daemon.answer = answering(asked, history={"history": []})
+    daemon.answer = answering(asked, history=NO_HISTORY)
     assert run("history", "10.0.0.9", "--at", "9:05:30")[0] == 0
     assert time.strftime("%M:%S", time.localtime(asked[0]["at"])) == "05:30"
 

@@ -24,6 +24,9 @@ STATUS: dict[str, Any] = {
     "blocks": {"free": 126, "tentative": 0, "claimed": 1, "claiming": 0, "ours": 1, "blocked": 0},
     "leases": {"leased": 1, "offered": 0, "free": 31, "remembered": 1, "waiting": 0},
     "peers": {"known": 1, "ddhcp": 0, "classic": 1}, "statistics": {"dhcp.recv_pkg": 12345, "dhcp.send_nak": 0},
+    "build": "compiled", "waits": None, "ipv6": None, "key": None, "config": {"enabled": True, "version": 0},
+    "devices": {"level": "ok", "text": "Devices get addresses."}, "subnet_redundancy": {},
+    "redundancy": {"peers": [], "lease_cap_s": None},
 }  # fmt: skip
 MAP = {
     "first": 0, "end": 128, "cell_size": 1, "next": None,
@@ -38,20 +41,21 @@ BLOCK = {
 }  # fmt: skip
 LEASE = {
     "address": "10.0.0.97", "mac": "02:00:00:00:00:01", "client_id": None, "hostname": EVIL, "state": "leased",
-    "expires_in_s": 260, "block": 3,
+    "expires_in_s": 260, "block": 3, "hardware_address": "02:00:00:00:00:01",
 }  # fmt: skip
 PEER = {
     "address": "fe80::2", "node_id": "02ddc00200010000", "kind": "classic", "heard_ago_s": 3.2, "refresh_s": 15.1,
-    "refreshes": 9, "loss": 0.1,
+    "refreshes": 9, "loss": 0.1, "state": "up",
 }  # fmt: skip
 DECISION = {
     "mac": "02:00:00:00:00:01", "ago_s": 75.2, "times": 3, "message": "REQUEST", "outcome": "refused",
     "reason": "in-use", "why": "another client holds the address", "address": "10.0.0.97",
 }  # fmt: skip
 EVENT = {"seq": 7, "time": 1.0, "level": "info", "event": "lease-granted", "fields": {"name": EVIL, "blocks": [1, 2]}}
+NODES = {"asked": 0, "waiting": 0, "missing": []}
 ANSWERS: dict[str, Any] = {
     "status": STATUS,
-    "subnets": {"subnets": []},
+    "subnets": {"subnets": [], "subnets6": []},
     "map": MAP,
     "blocks": {
         "blocks": [BLOCK, BLOCK | {"index": 70, "state": 2, "state_name": "claimed", "leased": None}],
@@ -67,7 +71,9 @@ ANSWERS: dict[str, Any] = {
     "release": {"released": "10.0.0.97", "mac": "02:00:00:00:00:01"},
     "reservations": {
         "hosts": [{"name": EVIL, "address": None, "macs": ["02:00:00:00:00:01"], "deny": False}],
+        "shared": [],
         "held": [],
+        "held6": [],
     },
     "reserve": {"held": ["10.0.0.5"]},
     "unreserve": {"held": []},
@@ -77,8 +83,17 @@ ANSWERS: dict[str, Any] = {
 Run = Callable[..., tuple[int, str, str]]
 
 
+def encoded(request: Request, answer: dict[str, Any]) -> bytes:
+    """Complete a list of leases as a daemon without peers and DHCPv6 would."""
+    if request.arguments["command"] == "leases":
+        answer = {"nodes": NODES} | answer
+    if request.arguments.get("family") == 6:
+        answer = {"leases": [], "next": None, "nodes": answer["nodes"]}
+    return json.dumps(answer).encode()
+
+
 def modern(request: Request) -> bytes:
-    return json.dumps(ANSWERS[str(request.arguments["command"])]).encode()
+    return encoded(request, ANSWERS[str(request.arguments["command"])])
 
 
 @pytest.fixture

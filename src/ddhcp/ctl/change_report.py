@@ -10,6 +10,7 @@ import tomllib
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, cast
 
+from ..console.durations import date_and_time
 from ..console.phrases import counted
 from .daemon_client import Object
 
@@ -88,8 +89,6 @@ def warnings(reply: replies.Change) -> Iterator[str]:
 
 def log_entry(entry: replies.LoggedChange) -> Iterator[str]:
     """Format one change of the change log: a heading, the difference and an empty line."""
-    from .formatting import date_and_time
-
     command = f" ({entry['command']})" if entry["command"] else ""
     who = f"{entry['by'] or 'unknown user'} on {entry['node']}"
     yield f"Version {entry['version']}, {date_and_time(entry['at'])}, {who}{command}"
@@ -175,8 +174,6 @@ def _names(nodes: Sequence[replies.ConfirmedNode]) -> str:
 
 def summary(config: replies.ConfigState) -> str:
     """Describe the state of the shared configuration (status field ``config``) in one line."""
-    from .formatting import date_and_time
-
     if not config["enabled"]:
         return "local only (opted out)"
     if not config["version"]:

@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, Any, cast
 
 from ..console.addresses import read_ipv4, read_mac
 from ..control_protocol import client_ids, commands
+from ..control_protocol.client_search import with_vendor
 from ..control_protocol.devices import device_id, host_identifiers, latest_first, lease_identifiers, running
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from ..control_protocol.name_lookup import holders, is_ambiguity, is_called, only_device, relevant
 from .connection import CtlError
 from .daemon_client import Daemon, Object
-from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
+from .lease_commands import query_all_nodes, warn_missing
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -137,7 +138,10 @@ class ClientLookup:
     @cached_property
     def leases6(self) -> list[Object]:
         """The DHCPv6 leases of all nodes that the subject refers to, of any state."""
-        return [] if self.address else ipv6_leases(self._daemon, self._subject)
+        if self.address:
+            return []
+        query_all_nodes(self._daemon, 6)
+        return list(map(with_vendor, self._daemon.clients_about(self._subject, 6)))
 
     # The next three methods return the names of one device. They differ in what happens if the subject matches none or
     # several, and in which name they prefer.

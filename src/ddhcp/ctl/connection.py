@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from ..console.phrases import printable
 from ..control_protocol.protocol import ERROR_PREFIX, RUNTIME_DIR_VARIABLE, Command, Request, default_socket_path
 
 TIMEOUT_S = 10.0  # a daemon that sends nothing for this long counts as stuck
@@ -119,12 +120,7 @@ def _error_line(connection: socket.socket, received: bytes) -> str:
     while len(received) < CHUNK and b"\n" not in received and (chunk := connection.recv(CHUNK)):
         received += chunk
     line = received[len(ERROR_PREFIX) :].split(b"\n", 1)[0]
-    return printable(line.decode(errors="replace")) or "the daemon refused the request"
-
-
-def printable(text: str) -> str:
-    """Replace control characters, so that the text is safe for a terminal."""
-    return "".join(character if character.isprintable() else "?" for character in text).strip()
+    return printable(line.decode(errors="replace")).strip() or "the daemon refused the request"
 
 
 def _describe_socket_error(path: Path, error: OSError) -> str:

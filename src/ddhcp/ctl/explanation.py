@@ -42,10 +42,8 @@ class _Source:
         return list(map(with_vendor, answer["leases"]))
 
     async def leases_about(self, subject: str, family: int) -> list[Object]:
-        family_argument = None if family == 4 else family
-        nodes = query_all_nodes(self._daemon, family_argument)
-        self.nodes = less_complete(self.nodes, nodes)
-        return list(map(with_vendor, self._daemon.clients_about(subject, family_argument)))
+        self.nodes = less_complete(self.nodes, query_all_nodes(self._daemon, family))
+        return list(map(with_vendor, self._daemon.clients_about(subject, family)))
 
 
 def explained(daemon: Daemon, subject: str) -> replies.Explanation:

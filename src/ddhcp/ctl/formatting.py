@@ -7,8 +7,6 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from ..console.durations import date_and_time, duration
-
 if TYPE_CHECKING:
     from rich.console import Console, Group, RenderableType
     from rich.table import Table
@@ -22,21 +20,7 @@ else:
     except ModuleNotFoundError:
         from .rich_fallback import Console, Group, RenderableType, Table, Text
 
-__all__ = [
-    "Console",
-    "Group",
-    "RenderableType",
-    "Table",
-    "Text",
-    "clock",
-    "console",
-    "count",
-    "date_and_time",
-    "duration",
-    "safe",
-    "table",
-    "text",
-]
+__all__ = ["Console", "Group", "RenderableType", "Table", "Text"]
 
 
 def safe(value: object) -> str:

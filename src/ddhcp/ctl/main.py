@@ -16,12 +16,13 @@ from ddhcp import __version__
 
 from ..console import output
 from ..console.optional_dependencies import install_hint
+from ..console.phrases import printable
 from ..control_protocol.classic_responses import Parser as AnswerParser
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.protocol import MAX_LOG_LEVEL, Command, Request, default_socket_path, lease_time_request
 from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
-from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket, printable
+from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket
 from .daemon_client import Daemon
 
 _ACTIONS = (
@@ -120,7 +121,7 @@ def _common_options() -> Parser:
 
 def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | None]:
     """Translate classic (ddhcpd) flags into a request and the parser of its reply, if any. Raises ValueError."""
-    if not any(getattr(options, action) not in (None, False) for action in _ACTIONS):
+    if _given_action(options) is None:
         raise ValueError("a command such as status, or an action such as -b, is required (try -h)")
     if options.blocks:
         return Request(Command.SHOW_BLOCKS), parse_blocks
@@ -152,9 +153,7 @@ def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run ``ddhcpctl``; returns the exit status."""
     try:
-        parser = build_parser()
-        options = parser.parse_args(arguments)
-        return _run(options)
+        return _run(build_parser().parse_args(arguments))
     except (CtlError, ValueError) as error:
         print(f"ddhcpctl: {error}", file=sys.stderr)
         return EXIT_FAILURE
@@ -172,15 +171,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 128 + 2  # as a shell reports SIGINT
 
 
+def _given_action(options: argparse.Namespace) -> str | None:
+    return next((name.replace("_", "-") for name in _ACTIONS if getattr(options, name) not in (None, False)), None)
+
+
 def _run(options: argparse.Namespace) -> int:
-    if options.subcommand is not None:
-        given = next((name for name in _ACTIONS if getattr(options, name) not in (None, False)), None)
-        if given is not None:
-            raise ValueError(
-                f"--{given.replace('_', '-')} and {options.subcommand} exclude each other; give one of them"
-            )
-        return run(options)
-    return _run_action(options)
+    if options.subcommand is None:
+        return _run_action(options)
+    if action := _given_action(options):
+        raise ValueError(f"--{action} and {options.subcommand} exclude each other; give one of them")
+    return run(options)
 
 
 def _run_action(options: argparse.Namespace) -> int:

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from ..control_protocol import replies
 
 COLUMNS = 64  # cells in a row; with the row's first address beside it, 80 columns
-ROWS = 16
 LETTERS = "abcdefghijklmnopqrstuvwxyz"  # for the largest owners; the rest share one symbol
 OTHERS = "*"
 OURS, FREE, TENTATIVE, CLAIMING, BLOCKED = "#", "·", "?", "+", "x"

@@ -1,35 +1,23 @@
 """Render the daemon's replies as tables and text, with one public function for each subcommand's output.
 
-``control_protocol/replies.py`` describes the fields. Older daemons lack some, which is why many are read with ``get``.
+``control_protocol/replies.py`` describes the fields.
 A *finding* is a fault that the status reports; the JSON calls findings ``problems``. A *block* is a run of pool
 addresses that one server owns. ``views_status.py`` renders the status.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
-from ..console.durations import expiry
+from ..console.durations import date_and_time, duration, expiry
 from ..control_protocol.client_ids import PREFIX, device_of
 from ..control_protocol.vendors import vendor_of, vendor_text
-from .address_counts import available, withheld
+from .address_counts import withheld
 from .daemon_client import Object
-from .formatting import (
-    Group,
-    RenderableType,
-    Table,
-    Text,
-    clock,
-    console,
-    count,
-    date_and_time,
-    duration,
-    safe,
-    table,
-    text,
-)
+from .formatting import Group, RenderableType, Table, Text, clock, console, count, safe, table, text
 from .pool_map import PoolMap
 
 if TYPE_CHECKING:
@@ -56,7 +44,7 @@ def subnet_name(network: str, name: str | None) -> str:
 
 def is_ipv6_only(status: replies.Status) -> bool:
     """Return whether a node has only IPv6 subnets, so that its IPv4 pool is a placeholder."""
-    return bool(status.get("ipv6")) and not status["addresses"]["subnets"]
+    return bool(status["ipv6"]) and not status["addresses"]["subnets"]
 
 
 def problem_lines(problems: Iterable[replies.Problem]) -> list[RenderableType]:
@@ -131,9 +119,8 @@ def lease_cells(row: replies.Lease) -> tuple[str, ...]:
     # "at" is the server at which the client last renewed, and "lessor" the server that owns the lease's block.
     here = HERE if row.get("node") else None
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or here
-    hardware_address = row.get("hardware_address", row["mac"])
     name = _with_denial(_display_name(row.get("label"), row["hostname"]), row)
-    return tuple(map(safe, (row["address"], hardware_address, row["state"], left, where, name)))
+    return tuple(map(safe, (row["address"], row["hardware_address"], row["state"], left, where, name)))
 
 
 def _with_denial(name: str | None, row: replies.Lease) -> str | None:
@@ -174,7 +161,7 @@ def client_cells(row: replies.Lease) -> tuple[str, ...]:
     vendor = vendor_text(row["mac"], row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip())
     name = _with_denial(row.get("label") or row["hostname"] or device_of(row), row)
     cells = (row["address"], name, vendor, row["node"], left)
-    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row.get("hardware_address", row["mac"]), connected)))
+    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row["hardware_address"], connected)))
 
 
 def refusals(rows: Sequence[replies.Refusal]) -> RenderableType:
@@ -204,8 +191,7 @@ def missing_nodes(nodes: Object) -> Iterator[str]:
     for node in nodes.get("missing", ()):
         by_reason.setdefault(node["why"], []).append(safe(node["name"] or node["address"]))
     for why, names in by_reason.items():
-        more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
-        yield f"missing, {_WHY_MISSING.get(why, safe(why))}: {', '.join(names[:_MAX_LISTED])}{more}"
+        yield f"missing, {_WHY_MISSING.get(why, safe(why))}: {_abbreviate(names)}"
     if nodes.get("too_many_clients"):
         yield "the list is truncated: too many clients"
 
@@ -237,7 +223,7 @@ def subnets(rows: Sequence[replies.Subnet], rows6: Sequence[replies.Subnet6] = (
 
 def _servers(row: replies.SubnetFields) -> str | None:
     """List the servers that a subnet's clients are known to reach ("proven") or may reach ("unproven")."""
-    assessed = row.get("redundancy", {}).get("servers")
+    assessed = row["redundancy"]["servers"]
     if not assessed:
         return _abbreviate(row["servers"]) or None
     names = [server["name"] for server in assessed if server["state"] in ("proven", "unproven")]
@@ -255,7 +241,7 @@ def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[Renderab
     """Say which subnets are redundant, and why the others are not. Those with the same cause share a paragraph."""
     groups: dict[tuple[str, str], list[str]] = {}
     for row in rows:
-        if (redundancy := row.get("redundancy")) and redundancy["state"] != "unused":
+        if (redundancy := row["redundancy"])["state"] != "unused":
             groups.setdefault((redundancy_state(redundancy), redundancy["text"]), []).append(row["network"])
     for number, ((state, cause), networks) in enumerate(groups.items()):
         line = Text("" if number else "\n")
@@ -266,9 +252,9 @@ def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[Renderab
 
 def _usage(row: replies.Usage, columns: Sequence[str]) -> list[object]:
     usable = row["size"] - withheld(row)
-    percent = 100 * (usable - available(row)) // usable if usable else 100
+    percent = 100 * (usable - row["available"]) // usable if usable else 100
     full = f"{percent} %" if row["size"] else None
-    cells = {"used": row["used"], "free": available(row), "withheld": withheld(row), "full": full}
+    cells = {"used": row["used"], "free": row["available"], "withheld": withheld(row), "full": full}
     return [cells[name] for name in columns]
 
 
@@ -316,7 +302,7 @@ def _percent(share: float | None) -> str | None:
 def _last_seen(row: replies.Peer) -> Text:
     """Format when a peer was last seen, highlighted if it is overdue."""
     ago = duration(row["heard_ago_s"])
-    state = row.get("state", "up")
+    state = row["state"]
     if state == "unheard":
         return Text("not since this start", "yellow")
     if state == "silent":
@@ -328,12 +314,9 @@ def _last_seen(row: replies.Peer) -> Text:
 
 def classic_peers(block_table: Object) -> RenderableType:
     """Render the nodes that own blocks in a classic (ddhcpd) address block table."""
-    owned: dict[str, int] = {}
-    for row in block_table["blocks"]:
-        if row["state_name"] == "claimed":
-            owned[row["owner"]] = owned.get(row["owner"], 0) + 1
+    owned = Counter(row["owner"] for row in block_table["blocks"] if row["state_name"] == "claimed")
     result = table("node id", "blocks", right=("blocks",))
-    for owner, number in sorted(owned.items(), key=lambda item: -item[1]):
+    for owner, number in owned.most_common():
         result.add_row(text(owner), text(number))
     note = Text("\nA classic daemon reports block owners only.", "dim")
     return Group(result if owned else Text("No other server owns a block.", "dim"), note)
@@ -420,9 +403,9 @@ def reservations(reply: replies.Reservations) -> RenderableType:
         parts += [Text("Local reservations:", "bold"), result, Text("")]
     # The reply's list "shared" has only the shared reservations with a MAC address. The others are among "hosts".
     without_mac = [host for host in reply["hosts"] if host.get("shared") and not host["macs"]]
-    if reply.get("shared") or without_mac:
+    if reply["shared"] or without_mac:
         result = table("device", "address", "name", "")
-        for row in reply.get("shared", ()):
+        for row in reply["shared"]:
             why = "" if row["in_force"] else f"not at this server: {row['why_not']}"
             name = _display_name(row.get("label"), row["name"]) or row.get("device_name")
             result.add_row(text(row["mac"]), text(_reserved(row)), text(name), text(why, "yellow"))
@@ -432,7 +415,7 @@ def reservations(reply: replies.Reservations) -> RenderableType:
             result.add_row(text(_matched_by(host)), text(_reserved(host)), text(name))
             _add_settings(result, host)
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
-    held = Text("Held back: " + (", ".join(map(safe, (*reply["held"], *reply.get("held6", ())))) or "nothing") + ".")
+    held = Text("Held back: " + (", ".join(map(safe, (*reply["held"], *reply["held6"]))) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
 
 

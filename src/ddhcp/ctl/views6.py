@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ..console.durations import expiry
+from ..console.durations import date_and_time, expiry
 from .address_counts import use_text
-from .formatting import RenderableType, Text, console, count, date_and_time, safe, table, text
+from .formatting import RenderableType, Text, console, count, safe, table, text
 
 if TYPE_CHECKING:
     from ..control_protocol import replies

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from .formatting import Group, RenderableType, Text, count, duration, safe, table, text
+from ..console.durations import duration
+from .formatting import Group, RenderableType, Text, count, safe, table, text
 from .views import HEALTH_STYLES, REDUNDANCY_STYLES, problem_lines, redundancy_state
 
 if TYPE_CHECKING:

@@ -46,7 +46,7 @@ from .interruptions import interruptible
 from .repeated_run import RepeatedRun
 from .restore import Export, find_backup, find_export, mark_leases_lost, restore_backup
 from .rotation import Rotation
-from .run_state import RunState
+from .run_state import RunState, Steps
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -95,14 +95,11 @@ def _init_or_join(options: argparse.Namespace) -> int:
     return 0 if result["serving"] else 1
 
 
-class _Setup:
+class _Setup(Steps):
     """One run of ``init`` or ``join``."""
 
     def __init__(self, state: RunState) -> None:
-        self._state = state
-        self._options = state.options
-        self._instance = state.instance
-        self._dialogue = state.dialogue
+        super().__init__(state)
         self._first_run = FirstRun(state)
         self._repeated_run = RepeatedRun(state)
         self._completion = Completion(state)

@@ -20,7 +20,7 @@ from ..settings.value_types import toml
 from . import first_policy, summary
 from .host import Link, own_addresses, read_link
 from .instance import READY_TIMEOUT_S
-from .run_state import RunState
+from .run_state import Steps
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -34,14 +34,8 @@ def is_ready(status: replies.Status) -> bool:
     return not status["learning"] and status["health"] != FAILING
 
 
-class Completion:
+class Completion(Steps):
     """The last steps, which are the same for a first and a repeated run."""
-
-    def __init__(self, state: RunState) -> None:
-        self._state = state
-        self._options = state.options
-        self._instance = state.instance
-        self._dialogue = state.dialogue
 
     def start(self) -> replies.Status:
         """Start the daemon unless it runs, and complete an unfinished set-up: apply its policy, or await one.

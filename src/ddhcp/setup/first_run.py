@@ -26,7 +26,7 @@ from .instance import Instance, provide_unit, write_file
 from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
 from .restore import Export, require_no_other_server
-from .run_state import RunState
+from .run_state import Steps
 from .server_search import confirm_other_servers, served_interfaces
 from .wiring_check import confirm_other_mesh
 
@@ -47,14 +47,8 @@ def write_token(instance: Instance, local: Mapping[str, object], key_file: Path,
         write_file(token_file, f"{join_token.dashboard_token(signing_secret(key_file))}\n".encode())
 
 
-class FirstRun:
+class FirstRun(Steps):
     """The steps up to the start of the daemon, with one public method for each origin of the policy."""
-
-    def __init__(self, state: RunState) -> None:
-        self._state = state
-        self._options = state.options
-        self._instance = state.instance
-        self._dialogue = state.dialogue
 
     def prepare_first_server(self) -> None:
         """Write the files for ``init``, with a policy from the flags and the operator's answers."""

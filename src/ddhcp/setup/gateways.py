@@ -141,7 +141,7 @@ def _to_follow(
     policy: Mapping[str, str], role: str, servers: Sequence[replies.ServerSetup], networks: Sequence[IPv4Network]
 ) -> dict[IPv4Network, list[str]]:
     """Return the addresses of the servers that name themselves in a role, for each network that has such servers."""
-    gateways = [each for server in servers for each in server.get("gateways", ()) if role in each["roles"]]
+    gateways = [each for server in servers for each in server["gateways"] if role in each["roles"]]
     all_addresses = [each for server in servers for each in map(read_ipv4, server["addresses"]) if each]
     followed = {}
     for network in networks:
@@ -162,7 +162,7 @@ def _resolvers_elsewhere(servers: Sequence[replies.ServerSetup], network: IPv4Ne
     """For the gateways of a network in which their resolvers do not listen, return the addresses that they give."""
     found = set()
     for server in servers:
-        gateways = server.get("gateways", ())
+        gateways = server["gateways"]
         resolvers = [each["address"] for each in gateways if DNS_SERVERS in each["roles"]]
         if resolvers and any(each["network"] == str(network) for each in gateways):
             found.add(min(resolvers, key=IPv4Address))

@@ -109,13 +109,8 @@ class Instance:
         os.execv(sys.executable, _command_line(_DAEMON, "-F", str(self.config), "--stay-drained"))
 
     def status(self) -> replies.Status | None:
-        """Return the daemon's status, or None if it is not running. Raises :class:`CommandFailed`."""
-        try:
-            return self.daemon.ask(commands.STATUS)
-        except CommandFailed:
-            raise
-        except CtlError:
-            return None
+        """See :func:`status_of`."""
+        return status_of(self.daemon)
 
     def wait(self, condition: Callable[[replies.Status], bool], timeout_s: float) -> replies.Status:
         """Return the daemon's status once it meets the condition, or the time is up. Raises ``CtlError``."""
@@ -161,6 +156,16 @@ class Instance:
             run("systemctl", "stop", self.unit)
         if self.status() is not None and not drain(self.daemon, store):
             raise StartError("the running ddhcp does not stop; end it, and try again")
+
+
+def status_of(daemon: Daemon) -> replies.Status | None:
+    """Return a daemon's status, or None if it is not running. Raises :class:`CommandFailed`."""
+    try:
+        return daemon.status()
+    except CommandFailed:
+        raise
+    except CtlError:
+        return None
 
 
 def store_of(pid: int) -> Path | None:

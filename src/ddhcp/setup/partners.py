@@ -128,7 +128,7 @@ class Partners:
         switches.restart_with(self._instance, switches.dns_settings(link), has_unit=has_unit)
 
     def missing(self) -> list[str]:
-        """Return the partners that are neither running nor retired; nothing if the daemon is too old to tell."""
+        """Return the partners that are neither running nor retired; nothing if the daemon cannot tell."""
         try:
             return self._instance.daemon.ask(commands.PARTNER_SETUP)["missing"]
         except CtlError:

@@ -11,13 +11,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
 from ..control_protocol import commands
 from ..control_protocol.protocol import SOCKET_NAME
-from ..ctl.connection import SYSTEM_DIRECTORY, CtlError, process_of
-from ..ctl.daemon_client import CommandFailed, Daemon
+from ..ctl.connection import SYSTEM_DIRECTORY, process_of
+from ..ctl.daemon_client import Daemon
 from ..daemon.shared_config import document
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, load, schema
@@ -25,10 +24,7 @@ from ..settings.render import to_toml_value
 from ..settings.text_files import decode
 from ..store.location import default_stores, is_in_use, move_store, services_on, stored_pool
 from .host import Link
-from .instance import Instance, drain, store_of
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
+from .instance import Instance, drain, status_of, store_of
 
 
 @dataclass(slots=True)
@@ -81,11 +77,11 @@ def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
 
 def _running_daemon(instance: Instance, interfaces: Sequence[str]) -> Daemon | None:
     """Return the instance's daemon, or else one that was started by hand and serves any of these interfaces."""
-    if _status(instance.daemon) is not None:
+    if instance.status() is not None:
         return instance.daemon
     by_hand = Daemon(SYSTEM_DIRECTORY / SOCKET_NAME)
-    status = _status(by_hand)
-    served = set() if status is None else _interfaces(status)
+    status = status_of(by_hand)
+    served = set() if status is None else {*status["client_interfaces"], *status["clients_missing"]}
     if served.isdisjoint(interfaces):
         return None
     # The further interfaces would go unserved, unless a configuration file is there to name them.
@@ -110,26 +106,13 @@ def _read_file(path: Path, earlier: Predecessor) -> None:
     earlier.settings = {key: to_toml_value(settings.given[key]) for key in parsed.ignored}
 
 
-def _status(daemon: Daemon) -> replies.Status | None:
-    try:
-        return daemon.ask(commands.STATUS)
-    except CommandFailed:  # the daemon runs
-        raise
-    except CtlError:
-        return None
-
-
-def _interfaces(status: replies.Status) -> set[str]:
-    return {*status["client_interfaces"], *status["clients_missing"]}
-
-
 def _read_daemon(daemon: Daemon, earlier: Predecessor) -> None:
     """Record a running daemon's process, lease store, peers and policy."""
     earlier.daemon = daemon
     earlier.pid = process_of(daemon.path)
     earlier.store = store_of(earlier.pid)
     peers = daemon.ask(commands.PEERS)["peers"]
-    earlier.peers = [peer.get("name") or str(peer["address"]) for peer in peers if peer.get("state", "up") == "up"]
+    earlier.peers = [peer["name"] or str(peer["address"]) for peer in peers if peer["state"] == "up"]
     policy = daemon.ask(commands.CONFIG_SHOW, effective=True)["toml"]
     earlier.policy |= document.read(policy, "the running ddhcp").values
 

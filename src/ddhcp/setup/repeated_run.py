@@ -21,7 +21,7 @@ from .instance import provide_unit, write_file
 from .policy_questions import choose_policy
 from .predecessor import Predecessor
 from .restore import Export
-from .run_state import RunState
+from .run_state import Steps
 from .server_search import confirm_other_servers, served_interfaces
 
 if TYPE_CHECKING:
@@ -38,14 +38,8 @@ _LOCAL_KEYS = {
 _FIRST_RUN_ONLY = (*_LOCAL_KEYS, "range", "router", "dns", "lease_time", "ipv6")
 
 
-class RepeatedRun:
+class RepeatedRun(Steps):
     """The steps of a repeated run. Each public method leaves the daemon running."""
-
-    def __init__(self, state: RunState) -> None:
-        self._state = state
-        self._options = state.options
-        self._instance = state.instance
-        self._dialogue = state.dialogue
 
     def init(self, *, is_just_restored: bool) -> None:
         """Apply the flags of ``init``, or offer a new policy if this server has none and no other sends one."""

@@ -23,3 +23,13 @@ class RunState:
         self.has_unit = False  # whether systemd runs the server; known once ``provide_unit`` has been called
         self.offers_join = not self.is_join  # whether the summary shows the command for further servers
         self.explained: tuple[str, ...] = ()  # the findings that this run puts into words of its own
+
+
+class Steps:
+    """Base of the classes that hold the steps of a run."""
+
+    def __init__(self, state: RunState) -> None:
+        self._state = state
+        self._options = state.options
+        self._instance = state.instance
+        self._dialogue = state.dialogue

@@ -83,7 +83,7 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
     subnets = instance.daemon.ask(commands.SUBNETS)["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask(commands.PEERS)["peers"]
     own_subnet = _subnet_of(link, subnets)
-    is_mesh = expects_mesh(settings, is_on_lan=status.get("mesh_node") is False)
+    is_mesh = expects_mesh(settings, is_on_lan=not status["mesh_node"])
     return {
         "serving": status["health"] != FAILING,
         "problems": [finding["text"] for finding in status["problems"] if finding["level"] == FAILING],
@@ -122,7 +122,7 @@ def _subnet_of(link: Link, subnets: Sequence[replies.Subnet]) -> replies.Subnet 
 
 def verdict(status: replies.Status) -> Object:
     """Return the part of the result that repeats the status."""
-    return {"devices": status.get("devices"), "attention": status.get("attention", [])}
+    return {"devices": status["devices"], "attention": status["attention"]}
 
 
 def _join_command(settings: Settings, link: Link, token: str, *, is_mesh: bool) -> str:
