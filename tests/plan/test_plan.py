@@ -14,8 +14,8 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.daemon.cli import parse
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.plan import Demand, PlanError, make_plan
 from ddhcp.plan.main import duration_s, main
+from ddhcp.plan.sizing import Demand, PlanError, make_plan
 from ddhcp.settings import dhcp
 from support.virtual_swarm import VirtualSwarm
 

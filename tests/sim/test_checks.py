@@ -18,9 +18,10 @@ from ddhcp.sim.fault import ISOLATING, PERMANENT, RUSH, STOPPING, Fault
 from ddhcp.sim.fault_injector import FaultInjector
 from ddhcp.sim.network import Impairment, Network
 from ddhcp.sim.random_faults import draw_faults
+from ddhcp.sim.report import Report
 from ddhcp.sim.setup import Setup
 from ddhcp.sim.shrink import Shrinker
-from ddhcp.sim.simulation import Report, Simulation, run
+from ddhcp.sim.simulation import Simulation, run
 from ddhcp.swarm import SwarmCodec
 from support.repetitions import repeated_after
 

@@ -6,10 +6,11 @@ import argparse
 import re
 from datetime import date, datetime, time, timedelta
 
+from ..console.durations import read_seconds
+
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_UNITS_S = {"seconds": 1, "minutes": 60, "hours": 3600, "days": 86400, "weeks": 604800}
 _CLOCK = re.compile(r"(?:(.+?)[ ,]+(?:at )?)?(\d{1,2}):(\d\d)(?::(\d\d))?", re.ASCII)  # [DAY [at]] HH:MM[:SS]
-_AGO = re.compile(r"(\d{1,9}) ?([a-z]+) ago", re.ASCII)
+_AGO = re.compile(r"(\d{1,9} ?[a-z]+) ago", re.ASCII)
 
 
 def parse_span(text: str, now: datetime | None = None) -> tuple[int, int]:
@@ -28,9 +29,8 @@ def parse_span(text: str, now: datetime | None = None) -> tuple[int, int]:
 def _span(text: str, now: datetime) -> tuple[datetime, datetime]:
     if text == "now":
         at = now
-    elif match := _AGO.fullmatch(text):
-        amount, unit = match.groups()
-        at = datetime.fromtimestamp(now.timestamp() - int(amount) * _unit_s(unit))
+    elif (match := _AGO.fullmatch(text)) and (ago_s := read_seconds(match[1])) is not None:
+        at = datetime.fromtimestamp(now.timestamp() - ago_s)
     elif (match := _CLOCK.fullmatch(text)) and (day := _day(match[1] or "today", now.date())):
         day_name, hour, minute, second = match.groups()
         at = datetime.combine(day, time(int(hour), int(minute), int(second or 0)))
@@ -44,15 +44,6 @@ def _span(text: str, now: datetime) -> tuple[datetime, datetime]:
         at = datetime.fromisoformat(text.upper())
     is_whole_minute = re.search(r"(^|[ ,t])\d\d?:\d\d(?![:\d])", text)
     return at, at.replace(second=59) if is_whole_minute else at
-
-
-def _unit_s(unit: str) -> int:
-    """Return the seconds of a unit, which may be abbreviated, as in "h" or "mins". Raises ValueError."""
-    abbreviation = unit.removesuffix("s") or "s"
-    for name, seconds in _UNITS_S.items():
-        if name.startswith(abbreviation):
-            return seconds
-    raise ValueError(unit)
 
 
 def _day(text: str, today: date) -> date | None:

@@ -15,6 +15,7 @@ from collections.abc import Collection, Mapping
 from ..console.phrases import printable
 from ..core import policy
 from ..settings.dhcp import MAX_NAMES
+from ..settings.options import option_key
 from .conditions import (
     ALWAYS,
     CIRCUIT_ID,
@@ -33,7 +34,7 @@ from .conditions import (
     substitute,
 )  # fmt: skip
 from .options import VENDOR_CLASS
-from .toml_values import Table, match_value, option_key
+from .toml_values import Table, match_value
 
 _MAX_NAME = 48  # characters of a generated name
 

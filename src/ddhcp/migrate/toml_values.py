@@ -14,6 +14,7 @@ from typing import Any
 from ..control_protocol.options import encode_given
 from ..dhcp import OPTIONS, Kind, format_option, option_name, unambiguous
 from ..settings.option_match import ANY, ANY_BYTE
+from ..settings.options import option_key
 from .conditions import Atom, Test
 from .options import LISTS, NUMBERS, kind_of
 from .rules import (
@@ -96,11 +97,6 @@ def _times(times: LeaseTimes, inherited: Collection[LeaseTimes]) -> Table:
     if renew_s and rebind_s and renew_s < rebind_s:
         table |= {"renewal-time": renew_s, "rebinding-time": rebind_s}
     return {key: duration(seconds) for key, seconds in table.items()}
-
-
-def option_key(code: int) -> str:
-    """Return an option's name, or its code if it has none."""
-    return option_name(code) if code in OPTIONS else str(code)
 
 
 def option_value(code: int, data: bytes) -> object:

@@ -76,7 +76,7 @@ class _OptionName(ValueType[int]):
     def read(self, value: object) -> int:
         if isinstance(value, bool) or not isinstance(value, int | str):
             raise BadValue(f"{excerpt(value)} is not the name of an option")
-        code = _code(value)
+        code = code_of(value)
         _require_configurable(code, OWN_OPTIONS)
         return code
 
@@ -156,6 +156,11 @@ def ipv4_part(options: Mapping[int, bytes]) -> Mapping[int, bytes]:
     return {code: value for code, value in options.items() if code < IPV6_PART} if options else options
 
 
+def option_key(code: int) -> str:
+    """Return an option's name, or its code if it has none."""
+    return DEFINITIONS[code].name if code in DEFINITIONS else str(code)
+
+
 def option_value(code: int, options: Mapping[int, bytes]) -> str:
     """Format an option of a table, with the addresses of both families, so that it reads back the same."""
     ipv4_texts = [option_text(code, options[code])] if options.get(code) else []
@@ -169,17 +174,12 @@ def codes_in(options: Mapping[int, bytes]) -> list[int]:
     return list(dict.fromkeys(code % IPV6_PART for code in options))
 
 
-def _code(name: str | int) -> int:
-    """Look up a name or an integer code, with a failure as ``BadValue``. :func:`code_of` is the form for text."""
+def code_of(name: str | int) -> int:
+    """Return the code of a DHCP option given by name or number. Raises :class:`~.value_types.BadValue`."""
     try:
         return option_code(name)
     except ValueError as error:
         raise BadValue(str(error)) from None
-
-
-def code_of(text: str) -> int:
-    """Return the code of a DHCP option given by name or number. Raises :class:`~.value_types.BadValue`."""
-    return _code(int(text) if text.isascii() and text.isdecimal() and len(text) <= 3 else text)
 
 
 def is_option(name: str) -> bool:

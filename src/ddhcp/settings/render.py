@@ -15,11 +15,10 @@ from ..console.phrases import printable
 from ..console.wrapping import wrap
 from ..core.clients.subnets.network_options import DEFAULT
 from ..core.views import NetworkView
-from ..dhcp import OPTIONS, option_name
 from . import dhcp
 from .addresses6 import PrefixPool
 from .labels import LABELS
-from .options import codes_in, option_value
+from .options import codes_in, option_key, option_value
 from .options6 import options6_table
 from .schema import ENTRIES, SETTINGS, TABLES, UNSET_BY_DEFAULT
 from .scopes import Scope, scope_of
@@ -208,7 +207,7 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
             options = settings[dhcp.GLOBAL_OPTIONS]
             for code in codes_in(options):
                 source = printable(settings.option_source(code))
-                yield f"{_option_key(code)} = {toml(option_value(code, options))}  # {source}"
+                yield f"{option_key(code)} = {toml(option_value(code, options))}  # {source}"
             yield from _defaults(networks)
         elif table == dhcp.GLOBAL_OPTIONS6.key:
             for name, given in options6_table(settings[dhcp.GLOBAL_OPTIONS6]).items():
@@ -230,7 +229,7 @@ def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
             if option.because.startswith(DEFAULT):
                 value = toml(option_value(code, {code: option.value}))
                 because = option.because.removeprefix(DEFAULT)
-                yield f"#{_option_key(code)} = {value}  # default on {printable(network.interface)}: {because}"
+                yield f"#{option_key(code)} = {value}  # default on {printable(network.interface)}: {because}"
 
 
 def to_toml_table(values: Mapping[str, Any]) -> dict[str, object]:
@@ -263,8 +262,4 @@ def to_toml_value(value: object) -> object:
 
 
 def _options(options: Mapping[int, bytes]) -> dict[str, object]:
-    return {_option_key(code): option_value(code, options) for code in codes_in(options)}
-
-
-def _option_key(code: int) -> str:
-    return option_name(code) if code in OPTIONS else str(code)
+    return {option_key(code): option_value(code, options) for code in codes_in(options)}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import re
+from collections.abc import Iterable
 from ipaddress import ip_interface
 
 from ..console.errors import StartError
@@ -171,6 +172,14 @@ def server_and_token(options: argparse.Namespace, *, is_mesh: bool) -> tuple[str
     if server is None and not is_mesh:
         raise StartError("name a running server, or add --mesh; `ddhcp init` on the first server prints the command")
     return server, token
+
+
+def refuse_policy_flags(options: argparse.Namespace, names: Iterable[str], rival: str) -> None:
+    """Raise ``StartError`` if one of these flags is given, since ``rival`` brings its own settings."""
+    for name in names:
+        if getattr(options, name):
+            flag = f"--{name.replace('_', '-')}"
+            raise StartError(f"{flag} does not go with {rival}; change the setting afterwards: ddhcpctl config edit")
 
 
 def _is_token(word: str | None) -> bool:

@@ -18,10 +18,10 @@ from collections.abc import Callable, Iterator, Sequence
 from ipaddress import IPv4Network
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
 from ..console.phrases import counted, listed
+from ..control_protocol import replies
 from ..ctl.daemon_client import Object
 from ..daemon.health.findings import FAILING
 from ..daemon.http.acceptor import Acceptor
@@ -31,6 +31,7 @@ from ..settings import load, schema
 from ..settings.listen_address import parse_listen
 from ..store.location import is_only_imported, other_stores
 from . import interruptions
+from .arguments import refuse_policy_flags
 from .dialogue import Dialogue
 from .host import Link, candidate_interfaces, own_addresses, read_link
 from .instance import Instance, provide_unit, run, write_file
@@ -38,9 +39,6 @@ from .old_files import OldFiles
 from .old_server import Unit, signs_here, units_reading
 from .predecessor import find_predecessor
 from .server_search import answering_servers
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
 
 # The flags for settings that the imported configuration has already.
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time")
@@ -67,10 +65,7 @@ class ChangeOver:
         """Refuse flags that conflict with the import, and a server that has been set up before."""
         config = self._instance.config
         directory = self._instance.store.parent
-        for name in _POLICY_FLAGS:
-            if getattr(self._options, name):
-                flag = f"--{name.replace('_', '-')}"
-                raise StartError(f"{flag} does not go with --from; change the setting afterwards: ddhcpctl config edit")
+        refuse_policy_flags(self._options, _POLICY_FLAGS, "--from")
         has_data = any(directory.glob("*")) and not is_only_imported(self._instance.store)
         if has_data or self._instance.unfinished.exists():
             raise StartError(

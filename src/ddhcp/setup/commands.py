@@ -22,14 +22,12 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
-from ..control_protocol import commands
+from ..control_protocol import commands, replies
 from ..ctl import join_token
 from ..ctl.connection import CtlError
 from ..ctl.daemon_client import Object
-from ..daemon.alerts.destinations import Destination
 from ..daemon.health.findings import WAITS
 from ..settings import load, schema
 from ..settings.joining import has_unfinished_join
@@ -47,9 +45,6 @@ from .repeated_run import RepeatedRun
 from .restore import Export, find_backup, find_export, mark_leases_lost, restore_backup
 from .rotation import Rotation
 from .run_state import RunState, Steps
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
 
 _EXIT_INTERRUPTED = 130
 
@@ -130,7 +125,7 @@ class _Setup(Steps):
             self._repeated_run.init(is_just_restored=False)
         else:
             self._first_run.prepare_first_server()
-        self._set_alerts(destinations)
+        notify.set_destinations(self._instance, destinations)
         return self._completion.start()
 
     def _join(self) -> replies.Status:
@@ -140,7 +135,7 @@ class _Setup(Steps):
             self._repeated_run.join(secret)
         else:
             self._first_run.prepare_further_server(secret)
-        self._set_alerts(destinations)
+        notify.set_destinations(self._instance, destinations)
         status = self._completion.start()
         if self._instance.unfinished.exists():  # no server has sent the policy, so there is none to copy from
             return status
@@ -156,7 +151,7 @@ class _Setup(Steps):
             self._repeated_run.init(is_just_restored=True)  # applies further flags, such as --tls
         else:  # an earlier run has left ``unfinished`` behind
             self._first_run.prepare_first_server()
-        self._set_alerts(destinations)
+        notify.set_destinations(self._instance, destinations)
         return self._completion.start()
 
     def _restore_export(self, export: Export) -> replies.Status:
@@ -165,7 +160,7 @@ class _Setup(Steps):
             self._repeated_run.with_export(export)
         else:
             self._first_run.prepare_from_export(export)
-        self._set_alerts(destinations)
+        notify.set_destinations(self._instance, destinations)
         mark_leases_lost(self._instance)
         status = self._completion.start()
         if self._options.history:
@@ -177,7 +172,7 @@ class _Setup(Steps):
             change_over.convert()
             destinations = notify.wanted_destinations(self._options.notify)
             self._first_run.prepare_from_import()
-            self._set_alerts(destinations)
+            notify.set_destinations(self._instance, destinations)
             change_over.switch()
             status = self._completion.start()
             change_over.require_serving(status)
@@ -193,7 +188,3 @@ class _Setup(Steps):
         status = instance.status()
         has_policy = status is not None and not summary.lacks_policy(status)
         return has_policy and has_unfinished_join(instance.config)
-
-    def _set_alerts(self, destinations: Sequence[Destination] | None) -> None:
-        if destinations is not None:  # None: there was no --notify
-            notify.set_destinations(self._instance, destinations)

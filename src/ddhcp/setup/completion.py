@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Network
-from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
-from ..control_protocol import commands
+from ..control_protocol import commands, replies
 from ..ctl.connection import CtlError
 from ..ctl.daemon_client import Object
 from ..daemon.health.findings import FAILING
@@ -21,9 +20,6 @@ from . import first_policy, summary
 from .host import Link, own_addresses, read_link
 from .instance import READY_TIMEOUT_S
 from .run_state import Steps
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
 
 MAX_CHECKS = 4  # the final check is repeated while a new server is still being given its free addresses
 INTERFACES_TIMEOUT_S = 15.0  # the daemon looks for foreign DHCP servers for 5 s, and asks its partners for 5 s

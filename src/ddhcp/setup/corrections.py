@@ -12,10 +12,9 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
-from ..control_protocol import commands
+from ..control_protocol import commands, replies
 from ..ctl import join_token
 from ..ctl.change_report import consequences
 from ..ctl.formatting import safe
@@ -31,9 +30,6 @@ from .host import Link, candidate_interfaces, interface_towards, read_link
 from .instance import READY_TIMEOUT_S, Instance, rewrite_file
 from .policy_questions import completed, given_for
 from .server_search import confirm_other_servers
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
 
 
 class Corrections:

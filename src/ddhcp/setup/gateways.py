@@ -10,9 +10,8 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
-from typing import TYPE_CHECKING
 
-from ..control_protocol import commands
+from ..control_protocol import commands, replies
 from ..daemon.shared_config import document, edits
 from ..daemon.shared_config.entries import SUBNET, option_key
 from ..daemon.shared_config.records import IPV6
@@ -23,9 +22,6 @@ from . import first_policy, local_file
 from .dialogue import Dialogue
 from .host import Link
 from .instance import Instance
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
 
 # The roles of a gateway, by their names among a subnet's fields in the API.
 ROUTERS, DNS_SERVERS = "routers", "dns_servers"

@@ -16,11 +16,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from .. import install
 from ..console.errors import StartError
-from ..control_protocol import commands
+from ..control_protocol import commands, replies
 from ..control_protocol.protocol import SOCKET_NAME
 from ..ctl.connection import SYSTEM_DIRECTORY, CtlError, process_of
 from ..ctl.daemon_client import CommandFailed, Daemon
@@ -32,9 +32,6 @@ from ..settings.joining import unfinished_file
 from ..store import stored_files
 from ..store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
 from ..system.durable_files import make_directory, replacing
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
 
 READY_TIMEOUT_S = 30.0  # a new server takes about five seconds to listen for others and claim addresses
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows

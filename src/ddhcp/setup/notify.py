@@ -45,8 +45,10 @@ def _read_input() -> str:
     return getpass.getpass("URL for alerts: ") if sys.stdin.isatty() else sys.stdin.read(MAX_FILE_BYTES)
 
 
-def set_destinations(instance: Instance, destinations: Sequence[Destination]) -> None:
-    """Replace the server's URLs, and have a running daemon read them."""
+def set_destinations(instance: Instance, destinations: Sequence[Destination] | None) -> None:
+    """Replace the server's URLs, and have a running daemon read them. None, for no ``--notify``, changes nothing."""
+    if destinations is None:
+        return
     configured_file = load(instance.config)[schema.ALERT_URL_FILE]
     path = Path(configured_file) if configured_file else instance.file("notify")
     rewrite_file(path, (_HEADER + "".join(f"{each.url}\n" for each in destinations)).encode())

@@ -13,10 +13,10 @@ import contextlib
 import re
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
 from ..control_protocol import commands
+from ..control_protocol.replies import ServerSetup
 from ..ctl.connection import CtlError
 from ..ctl.formatting import safe
 from ..daemon.cluster.alert_urls import decrypt
@@ -29,9 +29,6 @@ from . import gateways, local_file, notify, switches
 from .dialogue import Dialogue
 from .host import candidate_links, read_link
 from .instance import Instance
-
-if TYPE_CHECKING:
-    from ..control_protocol.replies import ServerSetup
 
 # An alert URL with a loopback host, which means another machine once the URL is copied.
 _LOOPBACK = re.compile(r"[/@=](localhost|127\.[0-9.]+|\[::1\])(?![\w.-])", re.IGNORECASE)
@@ -117,8 +114,7 @@ class Partners:
             if not self._dialogue.is_interactive:
                 raise StartError(f"{cause} Run: ddhcp init --notify URL")
             self._dialogue.say(cause)
-        destinations = notify.wanted_destinations(urls or ["-"])  # "-" asks the operator
-        notify.set_destinations(self._instance, destinations or [])
+        notify.set_destinations(self._instance, notify.wanted_destinations(urls or ["-"]))  # "-" asks the operator
         if any(map(_LOOPBACK.search, urls)):
             self._dialogue.warn("an alert URL needs a service on this machine. To test it: ddhcpctl test-alert")
 

@@ -6,10 +6,9 @@ Such a run adds what its flags ask for, such as TLS or DNS answers, and names th
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
-from ..control_protocol import commands
+from ..control_protocol import commands, replies
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import load, names, schema
 from ..settings.joining import expects_mesh
@@ -23,9 +22,6 @@ from .predecessor import Predecessor
 from .restore import Export
 from .run_state import Steps
 from .server_search import confirm_other_servers, served_interfaces
-
-if TYPE_CHECKING:
-    from ..control_protocol import replies
 
 PEERS_TIMEOUT_S = 10.0  # for a running peer to send the shared configuration
 # The local setting that each of these flags sets.

@@ -34,6 +34,7 @@ from ..store.backup import mark_restored
 from ..store.location import move_store
 from ..system.durable_files import make_directory, rename
 from . import backup_file, first_policy, local_file
+from .arguments import refuse_policy_flags
 from .dialogue import Dialogue
 from .host import Link, read_link
 from .instance import Instance, provide_unit, write_file
@@ -54,7 +55,7 @@ def find_backup(options: argparse.Namespace) -> Path | None:
         return None
     if len(paths) > 1:
         raise StartError("a backup is complete; name no other file with --from")
-    _require_no_policy_flags(options)
+    refuse_policy_flags(options, _POLICY_FLAGS, "a restore")
     return paths[0]
 
 
@@ -66,15 +67,8 @@ def find_export(options: argparse.Namespace) -> Export | None:
     # The first test needs the suffix .toml, so the second recognises an export under any other name.
     if not is_own_configuration(paths[0]) and b"[[subnet]]" not in paths[0].read_bytes():
         return None
-    _require_no_policy_flags(options)
+    refuse_policy_flags(options, _POLICY_FLAGS, "a restore")
     return Export(paths[0], options)
-
-
-def _require_no_policy_flags(options: argparse.Namespace) -> None:
-    for name in _POLICY_FLAGS:
-        if getattr(options, name):
-            flag = f"--{name.replace('_', '-')}"
-            raise StartError(f"{flag} does not go with a restore; change the setting afterwards: ddhcpctl config edit")
 
 
 def _contents(policy: Mapping[str, str]) -> str:

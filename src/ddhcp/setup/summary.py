@@ -12,12 +12,11 @@ from collections.abc import Collection, Sequence
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, ip_address
 from pathlib import Path
 from shlex import quote
-from typing import TYPE_CHECKING
 
 from ..console.durations import duration
 from ..console.phrases import counted, listed
 from ..console.wrapping import fill
-from ..control_protocol import commands
+from ..control_protocol import commands, replies
 from ..ctl import join_token
 from ..ctl.daemon_client import Object
 from ..ctl.formatting import safe
@@ -35,9 +34,6 @@ from .instance import Instance
 from .notify import destination_labels
 from .switches import dashboard_place
 
-if TYPE_CHECKING:
-    from ..control_protocol import replies
-
 _COLUMNS = 79
 _SINGLE_POINTS = ("dns-not-redundant", "names-not-redundant", "boot-not-redundant")
 _IN_CONTAINER = "DDHCP_CONTAINER"  # a variable that the image sets
@@ -45,7 +41,7 @@ _IN_CONTAINER = "DDHCP_CONTAINER"  # a variable that the image sets
 
 def lacks_policy(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it waits for its policy."""
-    return any(finding["name"] == "policy-missing" for finding in status["problems"])
+    return bool(_texts(status, "policy-missing"))
 
 
 def lacks_subnet(status: replies.Status, link: Link) -> bool:
@@ -65,7 +61,7 @@ def other_swarm(status: replies.Status) -> str:
 
 def is_rotating(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it has a new key, and may still sign with the former one."""
-    return any(finding["name"] == "rotation-unfinished" for finding in status["problems"])
+    return bool(_texts(status, "rotation-unfinished"))
 
 
 def held_back(status: replies.Status) -> list[str]:

@@ -11,8 +11,9 @@ from dataclasses import dataclass, field
 
 from .families import ORDINARY, draw
 from .memory import uncollected
+from .report import Report
 from .setup import Setup
-from .simulation import Progress, Report, run, world_for
+from .simulation import Progress, run, world_for
 from .trace import Sink
 
 QUEUED_PER_JOB = 4  # seeds per process: keeps workers busy and bounds memory

@@ -38,6 +38,7 @@ from .fault import (
     Fault,
     back_at,
 )
+from .host import DdhcpHost
 from .machine import Host
 from .world import World
 
@@ -165,6 +166,12 @@ class FaultInjector:
 
     # --- machines -------------------------------------------------------------------------------
 
+    def _hosts(self, fault: Fault) -> list[Host]:
+        return [self._simulation.hosts[node] for node in fault.nodes]
+
+    def _ddhcp_hosts(self, fault: Fault) -> list[DdhcpHost]:
+        return [host for host in self._simulation.ddhcp_hosts() if host.number in fault.nodes]
+
     def _crash(self, fault: Fault, number: int) -> None:
         """Crash a node at once or at its next commit, as ``value`` says. A wipe also erases its disk."""
         (node,) = fault.nodes
@@ -188,9 +195,8 @@ class FaultInjector:
             self._simulation.gone.add(node)
 
     def _snapshot(self, fault: Fault, number: int) -> None:
-        for host in self._simulation.ddhcp_hosts():
-            if host.number in fault.nodes:
-                self._snapshots[host.number] = host.disk.copy()
+        for host in self._ddhcp_hosts(fault):
+            self._snapshots[host.number] = host.disk.copy()
 
     def _rollback(self, fault: Fault, number: int) -> None:
         (node,) = fault.nodes
@@ -198,18 +204,16 @@ class FaultInjector:
         self._simulation.replace_disk(node, self._snapshots.pop(node, Disk()))
 
     def _upgrade(self, fault: Fault, number: int) -> None:
-        for host in self._simulation.ddhcp_hosts():
-            if host.number in fault.nodes:
-                host.installed = None
+        for host in self._ddhcp_hosts(fault):
+            host.installed = None
 
     def _edit(self, fault: Fault, number: int) -> None:
         for node in fault.nodes:
             self._simulation.edit(node, int(fault.value))
 
     def _new_mac(self, fault: Fault, number: int) -> None:
-        for host in self._simulation.ddhcp_hosts():
-            if host.number in fault.nodes:
-                host.change_mac()
+        for host in self._ddhcp_hosts(fault):
+            host.change_mac()
 
     def _clone(self, fault: Fault, number: int) -> None:
         clone, original = (self._simulation.ddhcp_hosts()[node] for node in fault.nodes)
@@ -239,8 +243,7 @@ class FaultInjector:
 
     def _pause(self, fault: Fault, number: int) -> None:
         """Pause processes. In a "pause" their sockets keep receiving; in a "suspend" the datagrams are lost."""
-        for node in fault.nodes:
-            host = self._simulation.hosts[node]
+        for host in self._hosts(fault):
             host.pause(keeps_receiving=fault.kind == "pause")
             self._simulation.engine.at(fault.until, host.resume)
 
@@ -251,24 +254,21 @@ class FaultInjector:
             self._simulation.engine.at(fault.until, self._simulation.thaw, node, fault.until - fault.at)
 
     def _step_clock(self, fault: Fault, number: int) -> None:
-        for node in fault.nodes:
-            self._simulation.hosts[node].step_wall_clock(fault.value)
+        for host in self._hosts(fault):
+            host.step_wall_clock(fault.value)
 
     def _fail_sends(self, fault: Fault, number: int) -> None:
-        for node in fault.nodes:
-            host = self._simulation.hosts[node]
+        for host in self._hosts(fault):
             host.sends_fail = True
             self._simulation.engine.at(fault.until, setattr, host, "sends_fail", False)
 
     def _fail_disk(self, fault: Fault, number: int) -> None:
-        for node in fault.nodes:
-            host = self._simulation.hosts[node]
+        for host in self._hosts(fault):
             host.set_disk_failing(True)
             self._simulation.engine.at(fault.until, host.set_disk_failing, False)
 
     def _link_down(self, fault: Fault, number: int) -> None:
-        for node in fault.nodes:
-            host = self._simulation.hosts[node]
+        for host in self._hosts(fault):
             host.set_link(False)
             self._simulation.engine.at(fault.until, host.set_link, True)
 

@@ -27,13 +27,11 @@ from .options import (
     checked_overrides,
     reproduce_command,
 )
+from .report import Report
 from .scenarios import SCENARIOS
 from .shrink import Shrinker, describe
-from .simulation import Report
 from .totals import Comparison, Totals, table
 from .trace import AddressFilter
-
-__all__ = ["build_parser", "main"]
 
 # The exit status for violations of these invariants; the first match counts. Any other violation gives EXIT_SERVICE.
 _EXITS = (

@@ -25,6 +25,10 @@ EXIT_USAGE = 2
 EXIT_SERVICE = 3
 EXIT_EXCEPTION = 4
 EXIT_TRACE = 5
+_REPRODUCED = (
+    "family", "nodes", "clients", "devices", "classic", "hours", "lease", "faults", "fault_length", "older",
+    "older_share",
+)  # fmt: skip
 _DESCRIPTION = """\
 Simulate DHCP servers and clients in virtual time, inject faults, and check
 invariants such as address uniqueness. Family and seed determine a run."""
@@ -157,14 +161,10 @@ def reproduce_command(options: argparse.Namespace, seed: int) -> str:
     """Return the command that traces one seed of a batch of simulations."""
     words = ["ddhcp-sim"]
     defaults = {"family": ORDINARY, "classic": 0.0}
-    for name in ("family", "nodes", "clients", "devices", "classic", "hours", "lease", "faults", "fault_length"):
+    for name in _REPRODUCED:
         value = getattr(options, name)
         if value != defaults.get(name):
             words += [f"--{name.replace('_', '-')}", str(value)]
-    if options.older is not None:
-        words += ["--older", shlex.quote(options.older)]
-    if options.older_share is not None:
-        words += ["--older-share", str(options.older_share)]
     for safeguard in options.without:
         words += ["--without", safeguard]
-    return " ".join([*words, "--seed", str(seed), "--trace", "-"])
+    return shlex.join([*words, "--seed", str(seed), "--trace", "-"])

@@ -6,7 +6,6 @@ The registry is always consistent. Requests and responses suffer the network's l
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
@@ -29,12 +28,8 @@ class Requester(Protocol):
     incarnation: int
     address: bytes
     mac_in_id: bytes
-    is_paused: bool
 
-    def defer(self, action: Callable[[], None]) -> None:
-        """Queue an action until the simulated process resumes."""
-
-    def feed(self, event: Event) -> None:
+    def feed_when_running(self, event: Event) -> None:
         """Pass an event to the simulated node."""
 
 
@@ -101,9 +96,5 @@ class Registry:
 
     @staticmethod
     def _answer(host: Requester, incarnation: int, answer: RegistryAnswered) -> None:
-        if host.incarnation != incarnation:
-            return
-        if host.is_paused:
-            host.defer(lambda: host.feed(answer))
-        else:
-            host.feed(answer)
+        if host.incarnation == incarnation:
+            host.feed_when_running(answer)

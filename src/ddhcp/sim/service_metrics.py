@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 
 from .client import Client
 from .engine import Engine
@@ -24,10 +24,7 @@ class Figures:
 
     def as_dict(self) -> dict[str, object]:
         """Return the JSON representation of the simulation run's service metrics."""
-        return {
-            "waits_s": [round(wait_s, 3) for wait_s in self.waits_s], "waiting": self.waiting, "moved": self.moved,
-            "kept": self.kept, "messages": self.messages, "leases": self.leases,
-        }  # fmt: skip
+        return asdict(self) | {"waits_s": [round(wait_s, 3) for wait_s in self.waits_s]}
 
 
 class Recorder:

@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from .fault import Fault
+from .report import Report
 from .setup import Setup
-from .simulation import Report, run, world_for
+from .simulation import run, world_for
 
 MAX_RUNS = 200  # per minimisation
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from ..core.state.blocks import BlockState
 from ..dhcp import Message
@@ -21,16 +21,12 @@ from .checks.service import NakChecker, OfferChecker
 from .checks.storms import StormChecker
 from .client import CLIENT_DELAY_S, Client
 from .client6 import Client6
-from .fault import Fault
 from .fault_injector import FaultInjector
 from .lan.simulation import LanSimulation
 from .machine import Host
 from .report import Report
 from .setup import Setup
-from .trace import Sink
 from .world import Advance, World
-
-__all__ = ["Progress", "Report", "Simulation", "run", "world_for"]
 
 # The states in which a node does not attribute a block to another node, so that a dead owner cannot have left them.
 STATES_WITHOUT_OTHER_OWNER = frozenset(
@@ -43,16 +39,8 @@ Progress = Callable[[str, float, float], None]
 class Simulation(World):
     """Simulates a mesh, in which each node has its own client network and a client reaches only one node."""
 
-    def __init__(
-        self,
-        setup: Setup,
-        seed: int = 0,
-        *,
-        trace: Sink | None = None,
-        faults: Sequence[Fault] | None = None,
-        client_numbers: Sequence[int] | None = None,
-    ) -> None:
-        super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
+    def _add_topology(self) -> None:
+        setup = self.setup
         self.claims = ClaimChecker(self.observer, self._classic, self.configurations)
         self.owners = OwnerChecker(self.observer, self._classic)
         self.healing = HealChecker(self.observer, setup.nodes)

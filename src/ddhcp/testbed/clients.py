@@ -153,9 +153,7 @@ class Clients:
         name = layout.client_namespace(client)
         self.stop(client)
         with self._network.locked(), Netlink() as main:
-            port = main.links().get(name)
-            if port is not None and port.ours:
-                main.delete(port.index)
+            main.delete_ours(name)
             self._network.namespaces.remove(name)
             shutil.rmtree(self.directory(client), ignore_errors=True)
 

@@ -12,6 +12,7 @@ import json
 import os
 import sys
 from collections.abc import Callable, Sequence
+from pathlib import Path
 
 from pyroute2.netlink.exceptions import NetlinkError
 from rich.console import Console
@@ -71,10 +72,9 @@ def _exec_command(words: Sequence[str], environment: dict[str, str]) -> int:
 
 def _net_init(arguments: argparse.Namespace) -> int:
     Network().ensure(arguments.count, progress=print)
-    if os.path.exists("/proc/sys/net/bridge/bridge-nf-call-iptables"):
-        with open("/proc/sys/net/bridge/bridge-nf-call-iptables") as switch:
-            if switch.read().strip() != "0":
-                print("Note: this machine's firewall also filters bridged frames, so it may keep clients from nodes.")
+    switch = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
+    if switch.exists() and switch.read_text().strip() != "0":
+        print("Note: this machine's firewall also filters bridged frames, so it may keep clients from nodes.")
     return 0
 
 

@@ -7,7 +7,6 @@ interface and from its hook events. Where the system refuses namespaces, the sam
 from __future__ import annotations
 
 import signal
-import sys
 import time
 from collections.abc import Callable
 
@@ -263,7 +262,3 @@ def _maps_users() -> bool:
     """Return whether this user namespace maps more than one user."""
     with open("/proc/self/uid_map") as file:
         return sum(int(line.split()[2]) for line in file) > 1
-
-
-if __name__ == "__main__":
-    sys.exit(run())

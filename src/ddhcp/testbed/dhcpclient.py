@@ -101,11 +101,6 @@ class DhcpClient(LeaseClient[ServerReply]):
         if self.address:
             self.begin(ClientState.RENEWING, now)
 
-    def rebind(self, now: float) -> None:
-        """Rebind the lease now instead of at T2. Does nothing without a lease."""
-        if self.address:
-            self.begin(ClientState.REBINDING, now)
-
     def release(self, now: float) -> None:
         address = self.address
         super().release(now)
@@ -221,9 +216,7 @@ class ClientGroup:
         while True:
             try:
                 frame, address = self._socket.recvfrom(FRAME_SIZE)
-            except BlockingIOError:
-                break
-            except OSError:  # the interface went down; the clients will retransmit
+            except OSError:  # no frame is left, or the interface went down and the clients will retransmit
                 break
             if address is None or address[2] != _PACKET_OUTGOING:
                 self._receive(frame)

@@ -35,10 +35,6 @@ def _set_address(interface: str, address: str, netmask: str | None) -> None:
                 fcntl.ioctl(handle, command, struct.pack("=16s16s8x", interface.encode(), sockaddr))
 
 
-def _seconds(text: str | None) -> int | None:
-    return int(text) if text else None
-
-
 def main(arguments: list[str], environment: dict[str, str]) -> int:
     """Handle one lease event of a DHCP client and return the exit status."""
     directory, program, *rest = arguments
@@ -61,16 +57,12 @@ def main(arguments: list[str], environment: dict[str, str]) -> int:
         "program": program,
         "reason": reason,
         "address": address if with_address else None,
-        "lease_s": _seconds(lease_s) if with_address else None,
+        "lease_s": int(lease_s) if with_address and lease_s else None,
         "server": server if with_address else None,
         "log_bytes": os.path.getsize(os.path.join(directory, LOG_FILE)),
     }
-    line = (json.dumps(event) + "\n").encode()
-    fd = os.open(os.path.join(directory, EVENTS_FILE), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
-    try:
-        os.write(fd, line)  # one write, so that a reader never sees half a line
-    finally:
-        os.close(fd)
+    with open(os.path.join(directory, EVENTS_FILE), "ab", buffering=0) as file:
+        file.write(f"{json.dumps(event)}\n".encode())  # one write, so that a reader never sees half a line
     return 0
 
 

@@ -50,11 +50,6 @@ def unshare(flags: int) -> None:
     libc.checked(_unshare(flags))
 
 
-def setns(fd: int, kind: int) -> None:
-    """Move the calling thread into the namespace that ``fd`` refers to (setns(2)). Raises :class:`OSError`."""
-    libc.checked(_setns(fd, kind))
-
-
 def mount(source: str, target: str, kind: str, flags: int, data: str = "") -> None:
     """mount(2). Raises :class:`OSError`."""
     libc.checked(_mount(source.encode(), os.fsencode(target), kind.encode(), flags, data.encode() or None), target)
@@ -80,39 +75,34 @@ def has_capabilities() -> bool:
 
 
 @contextlib.contextmanager
-def entered(namespace: Path) -> Iterator[None]:
-    """Run the block with the calling thread in the network namespace bound to the file ``namespace``."""
-    home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        join(namespace)
+def _returning() -> Iterator[None]:
+    """After the block, put the calling thread back into its present network namespace."""
+    with open("/proc/thread-self/ns/net", "rb", buffering=0) as home:
         try:
             yield
         finally:
-            setns(home, CLONE_NEWNET)
-    finally:
-        os.close(home)
+            libc.checked(_setns(home.fileno(), CLONE_NEWNET))
 
 
-def join(namespace: Path) -> None:
-    """Move the calling thread permanently into the network namespace bound to the file ``namespace``."""
-    fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        setns(fd, CLONE_NEWNET)
-    finally:
-        os.close(fd)
+@contextlib.contextmanager
+def entered(namespace: Path) -> Iterator[None]:
+    """Run the block with the calling thread in the network namespace bound to the file ``namespace``."""
+    with _returning():
+        join(namespace)
+        yield
+
+
+def join(namespace: Path, kind: int = CLONE_NEWNET) -> None:
+    """Move the calling thread permanently into the namespace bound to a file (setns(2)). Raises :class:`OSError`."""
+    with namespace.open("rb", buffering=0) as file:
+        libc.checked(_setns(file.fileno(), kind))
 
 
 def bind_new_network_namespace(target: Path) -> None:
     """Make a network namespace and keep it alive by a mount on the (existing, empty) file ``target``."""
-    home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-    try:
+    with _returning():
         unshare(CLONE_NEWNET)
-        try:
-            mount("/proc/thread-self/ns/net", str(target), "none", MS_BIND)
-        finally:
-            setns(home, CLONE_NEWNET)
-    finally:
-        os.close(home)
+        mount("/proc/thread-self/ns/net", str(target), "none", MS_BIND)
 
 
 def namespace_inode(path: Path) -> int | None:

@@ -17,14 +17,15 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from ddhcp.control_protocol.classic_responses import parse_blocks, parse_options
-from ddhcp.control_protocol.protocol import SOCKET_NAME, Command, Request
+from ddhcp.control_protocol.protocol import SOCKET_NAME, Command
 from ddhcp.core.state.claim_lifetime import ABUNDANCE, CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
 from ddhcp.core.state.context import CLAIM_SLACK_S
-from ddhcp.ctl.connection import CtlError, ask
+from ddhcp.ctl.connection import CtlError
 from ddhcp.swarm import MAX_CLAIMS_PER_PACKET, MULTICAST_PORT, UNICAST_PORT
 
 from . import layout
 from .network import Network, TestbedError
+from .nodes import NodeControl
 
 WINDOW_S = 0.1  # interval for the peak packet count
 CLASSIC_PERIODS_IN_T = 3.75  # claim refreshes of ddhcpd per block timeout, as observed
@@ -144,7 +145,7 @@ def measure(network: Network, seconds: float, progress: Callable[[float], None] 
         sent = tap.listen(seconds, progress)
         after = usage(every_pid)
         taken_s = time.monotonic() - began_at
-    answers = [_predictions(network.runtime_directory(realm) / SOCKET_NAME) for realm in pids]
+    answers = [_predictions(NodeControl(network.runtime_directory(realm) / SOCKET_NAME)) for realm in pids]
     predictions = [rates for rates in answers if rates is not None]
     have_all_answered = len(predictions) == len(pids)
     return replace(
@@ -156,11 +157,11 @@ def measure(network: Network, seconds: float, progress: Callable[[float], None] 
     )
 
 
-def _predictions(socket_path: Path) -> tuple[float, float] | None:
+def _predictions(node: NodeControl) -> tuple[float, float] | None:
     """Return a node's idle packet rates as predicted for ddhcp and ddhcpd, or None if it does not respond."""
     try:
-        table = parse_blocks(b"".join(ask(socket_path, Request(Command.SHOW_BLOCKS))).decode())
-        options = parse_options(b"".join(ask(socket_path, Request(Command.SHOW_OPTIONS))).decode())
+        table = parse_blocks(node.ask(Command.SHOW_BLOCKS))
+        options = parse_options(node.ask(Command.SHOW_OPTIONS))
     except (CtlError, ValueError):
         return None
     rows = table["blocks"]

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import socket
 from dataclasses import dataclass
 from pathlib import Path
-from types import TracebackType
 from typing import Any, Self
 
 from pyroute2 import IPRoute
@@ -47,9 +45,7 @@ class Netlink:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *exception: object) -> None:
         self._route.close()
 
     def links(self) -> dict[str, Link]:
@@ -84,21 +80,25 @@ class Netlink:
 
     def add_veth(self, name: str, peer: str, peer_mac: str, peer_namespace: Path) -> None:
         """Create a veth pair: ``name`` here and ``peer`` in another namespace."""
-        fd = os.open(peer_namespace, os.O_RDONLY | os.O_CLOEXEC)
-        try:
+        with peer_namespace.open("rb", buffering=0) as namespace:
             self._route.link(
                 "add",
                 kind="veth",
                 ifname=name,
                 group=INTERFACE_GROUP,
-                peer={"ifname": peer, "address": peer_mac, "net_ns_fd": fd, "group": INTERFACE_GROUP},
+                peer={"ifname": peer, "address": peer_mac, "net_ns_fd": namespace.fileno(), "group": INTERFACE_GROUP},
             )
-        finally:
-            os.close(fd)
 
     def delete(self, index: int) -> None:
         """Delete an interface (both ends of a veth)."""
         self._route.link("del", index=index)
+
+    def delete_ours(self, *names: str) -> None:
+        """Delete those of these interfaces that exist, and that the testbed has created."""
+        for name in names:
+            link = self.links().get(name)  # looked up anew, since deleting a veth also deletes its peer
+            if link is not None and link.ours:
+                self.delete(link.index)
 
     def set_up(self, index: int) -> None:
         """Set the interface administratively up."""

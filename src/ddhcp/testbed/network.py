@@ -115,11 +115,7 @@ class Network:
         Raises :class:`TestbedError` if other users can write to that directory.
         """
         while True:
-            with contextlib.suppress(FileExistsError):
-                self.state.mkdir(mode=0o700, parents=True)
-            status = self.state.lstat()
-            if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o077:
-                raise TestbedError(f"{self.state} is not a directory that only this user can use; remove it")
+            make_private_directory(self.state)
             fd = os.open(self.state, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
                 fcntl.flock(fd, fcntl.LOCK_EX)
@@ -269,10 +265,7 @@ class Network:
             running = self.processes()
             processes.terminate(p for p in running if p.ours)
             with Netlink() as main:
-                for name in [*main.links()]:
-                    link = main.links().get(name)  # deleting a veth also deletes its peer
-                    if link is not None and link.ours:
-                        main.delete(link.index)
+                main.delete_ours(*main.links())
             for name in self.namespaces.names():
                 self.namespaces.remove(name)
             shutil.rmtree(self.state)
@@ -281,12 +274,18 @@ class Network:
     def _remove_realm(self, main: Netlink, realm: int) -> None:
         name = layout.node_namespace(realm)
         processes.terminate(p for p in self.processes(name) if p.ours)
-        for interface in (layout.server_port(realm), layout.realm_uplink(realm), layout.realm_bridge(realm)):
-            link = main.links().get(interface)
-            if link is not None and link.ours:
-                main.delete(link.index)
+        main.delete_ours(layout.server_port(realm), layout.realm_uplink(realm), layout.realm_bridge(realm))
         self.namespaces.remove(name)
         shutil.rmtree(self.runtime_directory(realm), ignore_errors=True)
+
+
+def make_private_directory(path: Path) -> None:
+    """Create a directory unless it exists. Raises :class:`TestbedError` if other users could use it."""
+    with contextlib.suppress(FileExistsError):
+        path.mkdir(mode=0o700, parents=True)
+    status = path.lstat()
+    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o077:
+        raise TestbedError(f"{path} is not a directory that only this user can use; remove it")
 
 
 def prepare_namespace(namespace: Path) -> None:

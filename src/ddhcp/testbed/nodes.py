@@ -60,8 +60,7 @@ class NodeControl:
 
     def statistics(self) -> dict[str, int]:
         """The node's counters. Raises :class:`ddhcp.ctl.connection.CtlError`."""
-        counters = parse_statistics(self.ask(Command.STATISTICS))
-        return {name: value for name, value in counters.items() if isinstance(value, int)}
+        return parse_statistics(self.ask(Command.STATISTICS))
 
 
 class Node(NodeControl):

@@ -68,8 +68,8 @@ def _own_mount_namespace() -> int:
     return Path("/proc/self/ns/mnt").stat().st_ino
 
 
-def terminate(processes: Iterable[Process], grace_s: float = GRACE_S) -> None:
-    """Send SIGTERM, then SIGKILL to processes that remain after ``grace_s`` seconds."""
+def terminate(processes: Iterable[Process]) -> None:
+    """Send SIGTERM, then SIGKILL to processes that remain after ``GRACE_S``."""
     with contextlib.ExitStack() as stack:
         waiting: dict[int, Process] = {}
         poll = select.poll()
@@ -82,7 +82,7 @@ def terminate(processes: Iterable[Process], grace_s: float = GRACE_S) -> None:
                 syscalls.pidfd_send_signal(fd, signal.SIGTERM)
 
         def wait_for_exits() -> None:
-            give_up_at = time.monotonic() + grace_s
+            give_up_at = time.monotonic() + GRACE_S
             while waiting and (left_s := give_up_at - time.monotonic()) > 0:
                 for exited, _ in poll.poll(left_s * 1000):
                     poll.unregister(exited)

@@ -5,15 +5,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import signal
-import stat
 from pathlib import Path
 
 from ..system import syscalls
 from . import kernel
-from .network import TestbedError
+from .network import TestbedError, make_private_directory
 
 _HOLDER_FILE = "holder"
 
@@ -22,11 +20,7 @@ def _directory() -> Path:
     """Create and return a directory writable only by this user."""
     runtime = os.environ.get("XDG_RUNTIME_DIR")
     path = Path(runtime, "ddhcp-testbed") if runtime else Path(f"/tmp/ddhcp-testbed-{os.getuid()}")
-    with contextlib.suppress(FileExistsError):
-        path.mkdir(mode=0o700)
-    status = path.lstat()
-    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.getuid() or status.st_mode & 0o077:
-        raise TestbedError(f"{path} is not a directory that only this user can use; remove it")
+    make_private_directory(path)
     return path
 
 
@@ -104,11 +98,7 @@ def enter() -> None:
         raise TestbedError("there is no test network; `./network-test net-init 3` makes one")
     here = Path.cwd()
     for name, kind in (("user", kernel.CLONE_NEWUSER), ("mnt", kernel.CLONE_NEWNS), ("net", kernel.CLONE_NEWNET)):
-        fd = os.open(f"/proc/{pid}/ns/{name}", os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            kernel.setns(fd, kind)
-        finally:
-            os.close(fd)
+        kernel.join(Path(f"/proc/{pid}/ns/{name}"), kind)
     os.chdir(here)
 
 

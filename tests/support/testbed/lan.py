@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
 from subprocess import Popen
 
+from ddhcp.dhcp_client import ClientState
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.nodes import Node
@@ -90,7 +91,8 @@ class Lan:
     def rebind(self, clients: Iterable[DhcpClient]) -> None:
         """Make the clients rebind now."""
         for client in clients:
-            client.rebind(time.monotonic())
+            if client.address:
+                client.begin(ClientState.REBINDING, time.monotonic())
 
     def close(self) -> None:
         """Close the clients' socket."""

@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...dhcp6.options import OPTIONS, Kind, encode_option, kind_of, option_text
+from ...settings.options6 import option6_key
 from ..rules import DENY, TIMES, AlwaysSend, Key, LeaseTimes
 from ..toml_values import Table, duration
 from .lifetimes import PREFERRED, Lifetimes
@@ -27,7 +28,7 @@ def profile_table(profile: Mapping[Key, Any], inherited: Collection[Lifetimes | 
     if forced := sorted(key.code for key, value in profile.items() if isinstance(key, AlwaysSend) and value):
         table["force-options6"] = [OPTIONS[code].name if code in OPTIONS else code for code in forced]
     if codes := sorted(key for key in profile if isinstance(key, int)):
-        table["options6"] = {option_key(code): option_value(code, profile[code] or b"") for code in codes}
+        table["options6"] = {option6_key(code): option_value(code, profile[code] or b"") for code in codes}
     return table
 
 
@@ -47,11 +48,6 @@ def _times(times: Lifetimes, inherited: Collection[Lifetimes | LeaseTimes]) -> T
 
 def _has_timers(times: Lifetimes | LeaseTimes) -> bool:
     return bool(times.renew_s or times.rebind_s)
-
-
-def option_key(code: int) -> str:
-    """Return a DHCPv6 option's name, or its code if it has none."""
-    return OPTIONS[code].name if code in OPTIONS else str(code)
 
 
 def option_value(code: int, data: bytes) -> object:

@@ -13,10 +13,10 @@ from __future__ import annotations
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 
-from ..conditions import ALWAYS, Atom, Condition, Test, all_of
+from ..conditions import ALWAYS, Atom, Condition, Test
 from ..expressions import Dialect
 from ..model import Host, ImportModel, Pool, Range, Subnet
-from ..options import LEASE_TIME, REBINDING_TIME, RENEWAL_TIME, hardware
+from ..options import LEASE_TIME, REBINDING_TIME, RENEWAL_TIME
 from ..report import Severity
 from ..rules import (
     BOOT_FILE,
@@ -35,9 +35,8 @@ from ..rules import (
     with_timers,
 )  # fmt: skip
 from . import options
-from .classes import LATE
-from .options import Options, octets
-from .server import TIMERS, KeaServer, inherited, qualified, reservation_modes, subnet_chains, timer_rules
+from .options import Options
+from .server import TIMERS, KeaServer, inherited, qualified, relays, subnet_chains, timer_rules
 from .syntax import Node
 
 _DEFAULT_LEASE_S = 7200
@@ -45,15 +44,14 @@ _LIFETIMES = ("valid-lifetime", "min-valid-lifetime", "max-valid-lifetime")
 _IDENTIFIERS = ("hw-address", "duid", "circuit-id", "client-id")
 
 
-class Kea4(KeaServer):
+class Kea4(KeaServer[Subnet]):
     """Reads the configuration of kea-dhcp4."""
 
+    _HOST_KEY = "ip-address"
+
     def __init__(self, model: ImportModel) -> None:
-        super().__init__(model, model.class_names)
+        super().__init__(model, model.class_names, list(_IDENTIFIERS))
         self._options = Options()
-        self._identifiers = list(_IDENTIFIERS)
-        self._with_global_hosts: list[Subnet] = []
-        self._suffixes: dict[Subnet, str] = {}  # ddns-qualifying-suffix
         self._reserved: set[tuple[Condition, Subnet]] = set()  # the clients that have a reservation in a subnet itself
 
     def read(self, root: Node) -> None:
@@ -71,28 +69,17 @@ class Kea4(KeaServer):
         for each in root.children("client-classes"):
             with self._reporting(each, f"class {each.text('name')}"):
                 self._class(each)
-        for chain in subnet_chains(root, "subnet4"):
-            with self._reporting(chain[-1], f"subnet {chain[-1].text('subnet')}", Severity.SERVICE):
-                self._subnet(chain)
-        self._hosts([root], self._with_global_hosts)
+        self._subnets_and_hosts(root, subnet_chains(root, "subnet4"))
 
     # --- parameters ---
 
-    def _define(self, node: Node, definitions: Options) -> None:
-        for each in node.children("option-def"):
-            with self._reporting(each, f"option-def {each.text('name')}"):
-                definitions.define(each)
-
     def _option_data(self, node: Node, definitions: Options | None = None) -> list[Rule]:
-        """Return the rules for an object's option-data. Options that are limited to a class come last, and win."""
-        rules: list[Rule] = []
-        for each in node.children("option-data"):
-            with self._reporting(each, f"option {each.text('name') or each.get('code', int)}"):
-                rules += restrict((definitions or self._options).rules(each), self._classes.guard(each))
+        """Return the rules for an object's option-data, with the sub-options packed into their options."""
+        rules = self._option_rules(node, definitions or self._options)
         for space in options.orphaned_spaces(rules):
             cause = "no option in the same option-data list encapsulates this space, so it is not sent"
             self._model.note(node.locations["option-data"], space, cause)
-        return options.encapsulate_suboptions(sorted(rules, key=lambda rule: rule.condition != ALWAYS))
+        return options.encapsulate_suboptions(rules)
 
     def _parameters(self, node: Node) -> list[Rule]:
         """Return the rules for an object's T1, T2 and boot fields."""
@@ -112,22 +99,17 @@ class Kea4(KeaServer):
 
     # --- subnets and hosts ---
 
-    def _subnet(self, chain: list[Node]) -> None:
-        """Read the subnet at the end of ``chain``, with its pools and reservations."""
+    def _subnet(self, chain: list[Node]) -> Subnet:
         root, *networks = chain
         node = networks[-1]
         subnet = Subnet(node.location, IPv4Network(node.text("subnet").replace(" ", ""), strict=False))
-        subnet.shared_network = f"{networks[0].text('name')} {networks[0].location}" if len(networks) > 1 else ""
-        subnet.interface = inherited(networks, "interface", str) or ""
-        for relay in (relay for each in networks for relay in each.children("relay")):
-            given = relay.items("ip-addresses", str) + relay.items("ip-address", str)
-            subnet.relays = [IPv4Address(each) for each in given if each != "0.0.0.0"] or subnet.relays
+        self._place(subnet, networks)
+        subnet.relays = relays(networks, IPv4Address)
         subnet.switches = {
             "authoritative": bool(inherited(chain, "authoritative", bool)),
             "ignore-client-id": inherited(chain, "match-client-id", bool) is False,
             "echo-client-id": root.get("echo-client-id", bool) is not False,
         }
-        subnet.guard = all_of(*map(self._classes.guard, networks))
         levels = [(each, ALWAYS) for each in networks]
         for pool in node.children("pools"):
             with self._reporting(pool, f"pool {pool.text('pool')}", Severity.SERVICE):
@@ -135,11 +117,7 @@ class Kea4(KeaServer):
                 levels.append((pool, Atom(Test.POOL, len(subnet.pools) - 1)))
         subnet.scopes = self._scopes(chain, levels)
         self._model.subnets.append(subnet)
-        self._suffixes[subnet] = self._suffix(chain)
-        uses_global, uses_own = reservation_modes(chain)
-        if uses_global:
-            self._with_global_hosts.append(subnet)
-        self._hosts(chain, [subnet] if uses_own else [])
+        return subnet
 
     def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:
         """Return all rules that apply in a subnet, lowest precedence first.
@@ -165,26 +143,13 @@ class Kea4(KeaServer):
             *(restrict(each.lifetimes, condition) for each, condition in early_classes),
         ]
 
-    def _hosts(self, chain: list[Node], subnets: list[Subnet]) -> None:
-        """Read the reservations of the last object in ``chain``.
-
-        They apply in ``subnets``; without any, Kea ignores them.
-        """
-        for node in chain[-1].children("reservations"):
-            what = f"reservation {node.text('hostname') or node.text('ip-address') or node.text('hw-address')}"
-            with self._reporting(node, what, Severity.SERVICE if subnets else Severity.OPERATION):
-                if not subnets:
-                    raise ValueError("not imported, as Kea ignores it; see reservations-global, reservations-in-subnet")
-                host = self._host(node)
-                if len(chain) > 2:  # in a shared network, Kea assigns a reservation's classes after choosing the lease
-                    host.tags = {LATE + tag for tag in host.tags}
-                self._add_host(host, subnets, is_global=len(chain) == 1)
-
-    def _add_host(self, host: Host, subnets: list[Subnet], *, is_global: bool) -> None:
+    def _add_host(self, node: Node, chain: list[Node], subnets: list[Subnet]) -> None:
         """Import a Kea reservation, as one host for each combination of name and address that its subnets give it.
 
         The name varies with a subnet's DDNS suffix. A subnet's own reservation overrides a global one.
         """
+        host = self._host(node, chain)
+        is_global = len(chain) == 1
         identity = host.identity
         variants = dict[tuple[str, IPv4Address | None], list[Subnet]]()
         for subnet, address in _addresses_by_subnet(host, subnets):
@@ -197,13 +162,10 @@ class Kea4(KeaServer):
             replace(host, hostname=name, address=address, subnets=each) for (name, address), each in variants.items()
         )
 
-    def _host(self, node: Node) -> Host:
-        """Convert a reservation. Only the identifiers that host-reservation-identifiers lists are imported."""
-        host = Host(node.location, hostname=node.text("hostname").strip().lower(), tags=self._classes.tags_of(node))
-        host.label = node.remark()
-        for key, values in zip(_IDENTIFIERS, (host.macs, host.duids, host.circuit_ids, host.client_ids), strict=True):
-            if (text := node.text(key)) and key in self._identifiers:
-                values.append(hardware(text) or octets(text))
+    def _host(self, node: Node, chain: list[Node]) -> Host:
+        host = Host(node.location, hostname=node.text("hostname").strip().lower())
+        lists = (host.macs, host.duids, host.circuit_ids, host.client_ids)
+        self._identify(host, node, chain, dict(zip(_IDENTIFIERS, lists, strict=True)))
         host.address = IPv4Address(node.text("ip-address")) if node.text("ip-address") not in ("", "0.0.0.0") else None
         host.scopes = [self._option_data(node), self._parameters(node)]
         return host

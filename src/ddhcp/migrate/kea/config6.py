@@ -14,38 +14,34 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 
-from ..conditions import ALWAYS, Atom, Condition, Test, all_of
+from ..conditions import ALWAYS, Atom, Condition, Test
 from ..ipv6 import server_duid
 from ..ipv6.expressions import dialect6
 from ..ipv6.lifetimes import PREFERRED, Lifetimes, lifetimes
 from ..ipv6.options import code_of, pack_spaces
 from ..model import Host6, ImportModel, Pool6, Subnet6
-from ..options import hardware
 from ..report import Severity
 from ..rules import DENY, DNS_DOMAIN, INFINITE_S, TIMES, UNSET, Parameters, Rule, combine, restrict
-from .classes import LATE
 from .options import octets, withhold
 from .options6 import Options6
-from .server import TIMERS, KeaServer, inherited, qualified, reservation_modes, subnet_chains, timer_rules
+from .server import TIMERS, KeaServer, inherited, qualified, relays, subnet_chains, timer_rules
 from .syntax import Node
 
 _VALID = "valid-lifetime"
 _DEFAULT_VALID_S = 7200
 _ISC_ENTERPRISE = 2495
-_IDENTIFIERS = ("hw-address", "duid")
 _MAC_FROM_RELAY = {"any", "client-link-addr-option", "rfc6939", "duid"}  # the mac-sources that include ddhcp's
 _RELAY_SUPPLIED = ["65"]  # the default of relay-supplied-options
 
 
-class Kea6(KeaServer):
+class Kea6(KeaServer[Subnet6]):
     """Reads the configuration of kea-dhcp6."""
 
+    _HOST_KEY = "duid"
+
     def __init__(self, model: ImportModel) -> None:
-        super().__init__(model, model.dhcp6.class_names)
+        super().__init__(model, model.dhcp6.class_names, ["hw-address", "duid"])
         self._options = Options6()
-        self._identifiers = list(_IDENTIFIERS)
-        self._with_global_hosts: list[Subnet6] = []
-        self._suffixes: dict[Subnet6, str] = {}  # ddns-qualifying-suffix
         self._has_ddns = False
 
     def read(self, root: Node) -> None:
@@ -62,9 +58,7 @@ class Kea6(KeaServer):
             with self._reporting(each, "server-id", Severity.OPERATION):
                 dhcp6.server_duid = _configured_duid(each)
         self._has_ddns = self._ddns_client(root)
-        for each in root.children("option-def"):
-            with self._reporting(each, f"option-def {each.text('name')}"):
-                self._options.define(each)
+        self._define(root, self._options)
         for each in root.children("client-classes"):
             with self._reporting(each, f"class {each.text('name')}"):
                 rules = self._option_data(each), list[Rule](), self._lifetimes(each)
@@ -73,10 +67,7 @@ class Kea6(KeaServer):
         if not chains:
             cause = 'ddhcp answers only in a subnet; add one without pools to "subnet6" for each link, and import again'
             self._model.note(root.location, "Dhcp6", cause, Severity.SERVICE)
-        for chain in chains:
-            with self._reporting(chain[-1], f"subnet {chain[-1].text('subnet')}", Severity.SERVICE):
-                self._subnet(chain)
-        self._hosts([root], self._with_global_hosts)
+        self._subnets_and_hosts(root, chains)
 
     def _relay_options(self, root: Node) -> None:
         """Report mac-sources and relay-supplied-options where ddhcp behaves differently."""
@@ -88,12 +79,7 @@ class Kea6(KeaServer):
             self._model.note(root.locations["relay-supplied-options"], "relay-supplied-options", cause)
 
     def _option_data(self, node: Node) -> list[Rule]:
-        """Return the rules for an object's option-data. Options that are limited to a class come last, and win."""
-        rules: list[Rule] = []
-        for each in node.children("option-data"):
-            with self._reporting(each, f"option {each.text('name') or each.get('code', int)}"):
-                rules += restrict(self._options.rules(each), self._classes.guard(each))
-        return sorted(rules, key=lambda rule: rule.condition != ALWAYS)
+        return self._option_rules(node, self._options)
 
     def _lifetimes(self, node: Node) -> list[Rule]:
         """Return the rules for an object's valid and preferred lifetime. Report a minimum or maximum that differs."""
@@ -116,20 +102,15 @@ class Kea6(KeaServer):
 
     # --- subnets and hosts ---
 
-    def _subnet(self, chain: list[Node]) -> None:
-        """Read the subnet at the end of ``chain``, with its pools and reservations."""
+    def _subnet(self, chain: list[Node]) -> Subnet6:
         networks = chain[1:]
         node = chain[-1]
         subnet = Subnet6(node.location, _network(node.text("subnet")))
-        subnet.shared_network = f"{networks[0].text('name')} {networks[0].location}" if len(networks) > 1 else ""
-        subnet.interface = inherited(networks, "interface", str) or ""
-        for relay in (relay for each in networks for relay in each.children("relay")):
-            given = map(IPv6Address, relay.items("ip-addresses", str) + relay.items("ip-address", str))
-            subnet.relays = [each for each in given if not each.is_unspecified] or subnet.relays
+        self._place(subnet, networks)
+        subnet.relays = relays(networks, IPv6Address)
         interface_id = inherited(networks, "interface-id", str)
         subnet.interface_ids = [interface_id.encode()] if interface_id else []
         subnet.rapid_commit = bool(inherited(chain, "rapid-commit", bool))
-        subnet.guard = all_of(*map(self._classes.guard, networks))
         levels = [(each, ALWAYS) for each in networks]
         is_iterative = inherited(chain, "allocator", str) in (None, "iterative")
         for key, read in (("pools", partial(_address_pool, is_iterative=is_iterative)), ("pd-pools", _prefix_pool)):
@@ -139,11 +120,7 @@ class Kea6(KeaServer):
                     levels.append((each, Atom(Test.POOL, len(subnet.pools) - 1)))
         subnet.scopes = self._scopes(chain, levels)
         self._model.dhcp6.subnets.append(subnet)
-        self._suffixes[subnet] = self._suffix(chain)
-        uses_global, uses_own = reservation_modes(chain)
-        if uses_global:
-            self._with_global_hosts.append(subnet)
-        self._hosts(chain, [subnet] if uses_own else [])
+        return subnet
 
     def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:
         """Return all rules that apply in a subnet, lowest precedence first.
@@ -161,33 +138,15 @@ class Kea6(KeaServer):
             *(restrict(each.lifetimes, condition) for each, condition in self._classes.memberships([])[::-1]),
         ]
 
-    def _hosts(self, chain: list[Node], subnets: list[Subnet6]) -> None:
-        """Read the reservations of the last object in ``chain``.
-
-        They apply in ``subnets``; without any, Kea ignores them.
-        """
-        for node in chain[-1].children("reservations"):
-            what = f"reservation {node.text('hostname') or node.text('duid') or node.text('hw-address')}"
-            with self._reporting(node, what, Severity.SERVICE if subnets else Severity.OPERATION):
-                if not subnets:
-                    raise ValueError("not imported, as Kea ignores it; see reservations-global, reservations-in-subnet")
-                host = self._host(node, subnets)
-                if len(chain) > 2:  # in a shared network, Kea assigns a reservation's classes after choosing the lease
-                    host.tags = {LATE + tag for tag in host.tags}
-                self._model.dhcp6.hosts += (host, *_elsewhere(host, subnets))
-
-    def _host(self, node: Node, subnets: list[Subnet6]) -> Host6:
-        """Convert a reservation. Only the identifiers that host-reservation-identifiers lists are imported."""
-        host = Host6(node.location, tags=self._classes.tags_of(node), subnets6=subnets, label=node.remark())
-        for key, values in zip(_IDENTIFIERS, (host.macs, host.duids), strict=True):
-            if (text := node.text(key)) and key in self._identifiers:
-                values.append(hardware(text) or octets(text))
+    def _add_host(self, node: Node, chain: list[Node], subnets: list[Subnet6]) -> None:
+        host = Host6(node.location, subnets6=subnets)
+        self._identify(host, node, chain, {"hw-address": host.macs, "duid": host.duids})
         host.addresses = [IPv6Address(text.strip()) for text in node.items("ip-addresses", str)]
         host.prefixes = list(map(_network, node.items("prefixes", str)))
         home = next((each for each in subnets for address in host.addresses if address in each.network), subnets[0])
         host.hostname = qualified(node.text("hostname").strip().lower(), self._suffixes[home])
         host.scopes = [self._option_data(node)]
-        return host
+        self._model.dhcp6.hosts += (host, *_elsewhere(host, subnets))
 
 
 def _configured_duid(node: Node) -> bytes:

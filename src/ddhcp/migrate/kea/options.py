@@ -12,6 +12,7 @@ import re
 from dataclasses import dataclass, field, replace
 
 from ..conditions import ALWAYS
+from ..ipv6.options import Format, fields
 from ..options import (
     LISTS,
     RAW,
@@ -37,11 +38,10 @@ _COMMA = re.compile(r"(?<!\\),")
 
 @dataclass(frozen=True)
 class _Definition:
-    """An element of option-def. ``types`` has the type of each field; in an array, the last one repeats."""
+    """An element of option-def."""
 
     code: int
-    types: tuple[str, ...]
-    is_array: bool = False
+    form: Format
     encapsulates: str = ""
 
 
@@ -55,15 +55,15 @@ class _Container:
 
 # The definitions that Kea has built in, for options that ddhcp treats as opaque bytes.
 # They are from std_option_defs.h and docsis3_option_defs.h.
-_CABLE_TFTP = _Definition(2, ("ipv4-address",), is_array=True)
+_CABLE_TFTP = _Definition(2, Format(("ipv4-address",), is_array=True))
 _BUILT_IN: dict[tuple[str, str | int], _Definition] = {
-    (_TOP, VENDOR_SPECIFIC): _Definition(VENDOR_SPECIFIC, ("binary",), encapsulates=_VENDOR_SPACE),
-    (_TOP, 78): _Definition(78, ("boolean", "ipv4-address"), is_array=True),
-    (_TOP, 79): _Definition(79, ("boolean", "string")),
-    (_TOP, 94): _Definition(94, ("uint8", "uint8", "uint8")),
-    (_TOP, 97): _Definition(97, ("uint8", "binary")),
-    (_TOP, 146): _Definition(146, ("uint8", "ipv4-address", "ipv4-address", "fqdn"), is_array=True),
-    (_TOP, 212): _Definition(212, ("uint8", "uint8", "ipv6-address", "ipv4-address"), is_array=True),
+    (_TOP, VENDOR_SPECIFIC): _Definition(VENDOR_SPECIFIC, Format(("binary",)), encapsulates=_VENDOR_SPACE),
+    (_TOP, 78): _Definition(78, Format(("boolean", "ipv4-address"), is_array=True)),
+    (_TOP, 79): _Definition(79, Format(("boolean", "string"))),
+    (_TOP, 94): _Definition(94, Format(("uint8", "uint8", "uint8"))),
+    (_TOP, 97): _Definition(97, Format(("uint8", "binary"))),
+    (_TOP, 146): _Definition(146, Format(("uint8", "ipv4-address", "ipv4-address", "fqdn"), is_array=True)),
+    (_TOP, 212): _Definition(212, Format(("uint8", "uint8", "ipv6-address", "ipv4-address"), is_array=True)),
     ("vendor-4491", "tftp-servers"): _CABLE_TFTP,
     ("vendor-4491", 2): _CABLE_TFTP,
 }
@@ -78,14 +78,9 @@ class Options:
     def define(self, node: Node) -> None:
         """Read an element of Kea's option-def. Raises ValueError."""
         space = node.text("space") or _TOP
-        code = node.get("code", int)
-        kind = node.text("type")
-        if code is None:
-            raise ValueError("the definition has no code")
-        record = tuple(each.strip() for each in node.text("record-types").split(","))
-        self.definitions[space, code] = self.definitions[space, node.text("name")] = _Definition(
-            code, record if kind == "record" else (kind,), bool(node.get("array", bool)), node.text("encapsulate")
-        )
+        code, form = code_and_format(node)
+        definition = _Definition(code, form, node.text("encapsulate"))
+        self.definitions[space, code] = self.definitions[space, node.text("name")] = definition
 
     def code(self, name: str, space: str = _TOP) -> int:
         """Return the code of an option in Kea's configuration. Raises ValueError."""
@@ -122,6 +117,16 @@ class Options:
         return [*forced, rule]
 
 
+def code_and_format(node: Node) -> tuple[int, Format]:
+    """Read what an element of option-def says for both families. Raises ValueError."""
+    code = node.get("code", int)
+    kind = node.text("type")
+    if code is None:
+        raise ValueError("the definition has no code")
+    record = tuple(each.strip() for each in node.text("record-types").split(","))
+    return code, Format(record if kind == "record" else (kind,), bool(node.get("array", bool)))
+
+
 def _encode_data(text: str, code: int, definition: _Definition | None, *, is_csv: bool, is_top: bool) -> bytes:
     """Encode the "data" of an option. ``is_top``: it is not a sub-option. Raises ValueError."""
     has_no_format = definition is None and (not is_top or kind_of(code) in RAW)
@@ -130,7 +135,9 @@ def _encode_data(text: str, code: int, definition: _Definition | None, *, is_csv
     if not is_csv or has_no_format:
         return octets(text)
     values = split_values(text)
-    return _record(definition, values) if definition else _standard(code, values)
+    if definition:
+        return b"".join(_field(kind, value) for kind, value in fields(definition.form, values))
+    return encode(code, values if kind_of(code) in LISTS else values[:1])  # Kea cuts a string at an unescaped comma
 
 
 def orphaned_spaces(rules: list[Rule]) -> list[str]:
@@ -177,21 +184,6 @@ def withhold(parameters: Parameters) -> None:
 def split_values(text: str) -> list[str]:
     """Split Kea's option data at its unescaped commas."""
     return [each.strip().replace("\\,", ",") for each in _COMMA.split(text)]
-
-
-def _standard(code: int, values: list[str]) -> bytes:
-    # Kea cuts a string at the first unescaped comma.
-    return encode(code, values if kind_of(code) in LISTS else values[:1])
-
-
-def _record(definition: _Definition, values: list[str]) -> bytes:
-    """Encode comma-separated values by the field types of a definition. Raises ValueError."""
-    types = definition.types
-    if definition.is_array:
-        types += types[-1:] * (len(values) - len(types))
-    if len(values) < len(types):
-        raise ValueError("the option has fewer values than its definition")
-    return b"".join(map(_field, types, values))
 
 
 def _field(kind: str, value: str) -> bytes:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from ..ipv6 import options
 from ..ipv6.options import ADDRESS, ADDRESSES, DOMAIN, TEXT, Format
 from ..rules import AlwaysSend, Rule, Suboption
-from .options import SUPPRESSED, octets, split_values
+from .options import SUPPRESSED, code_and_format, octets, split_values
 from .syntax import Node
 
 _TOP = "dhcp6"
@@ -45,14 +45,9 @@ class Options6:
     def define(self, node: Node) -> None:
         """Read an element of Kea's option-def. Raises ValueError."""
         space = node.text("space") or _TOP
-        code = node.get("code", int)
-        kind = node.text("type")
-        if code is None:
-            raise ValueError("the definition has no code")
-        record = tuple(each.strip() for each in node.text("record-types").split(","))
-        form = Format(record if kind == "record" else (kind,), bool(node.get("array", bool)))
+        code, form = code_and_format(node)
         if inner := node.text("encapsulate"):
-            if space != _TOP or kind != "empty":
+            if space != _TOP or node.text("type") != "empty":
                 raise ValueError("sub-options are imported only in a top-level option of type empty")
             options.option_rule(code, None)  # checks the code
             self.containers[inner] = code

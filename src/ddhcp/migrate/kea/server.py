@@ -7,30 +7,49 @@ section, perhaps a shared network, and the subnet itself. A ``Rule`` sets one pa
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator
+from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
-from typing import TypeVar
+from typing import Generic, TypeVar
 
-from ..conditions import Condition
-from ..model import ImportFailed, ImportModel
+from ..conditions import ALWAYS, Condition, all_of
+from ..model import Host, ImportFailed, ImportModel, Subnet, Subnet6
+from ..options import hardware
 from ..report import Severity
-from ..rules import INFINITE_S, Rule
+from ..rules import INFINITE_S, Rule, restrict
 from . import keywords
-from .classes import ClientClasses
+from .classes import LATE, ClientClasses
+from .options import Options, octets
+from .options6 import Options6
 from .syntax import Node
 
 TIMERS = ("renew-timer", "rebind-timer", "calculate-tee-times", "t1-percent", "t2-percent")
 _LEASE_DIRECTORY = Path("/var/lib/kea")
 T = TypeVar("T")
+S = TypeVar("S", Subnet, Subnet6)
+Address = TypeVar("Address", IPv4Address, IPv6Address)
 
 
-class KeaServer:
+class KeaServer(ABC, Generic[S]):
     """The base of the readers for one address family."""
 
-    def __init__(self, model: ImportModel, class_names: dict[Condition, str]) -> None:
+    _HOST_KEY: str  # the key that names a reservation in the report if it has no host name
+
+    def __init__(self, model: ImportModel, class_names: dict[Condition, str], identifiers: list[str]) -> None:
         self._model = model
         self._classes = ClientClasses(model, class_names)
         self._legacy_suffix = ""  # qualifying-suffix in "dhcp-ddns", where older versions of Kea have it
+        self._identifiers = identifiers  # host-reservation-identifiers
+        self._suffixes: dict[S, str] = {}  # ddns-qualifying-suffix
+
+    @abstractmethod
+    def _subnet(self, chain: list[Node]) -> S:
+        """Add the subnet at the end of ``chain`` to the import, with its pools. Raises ValueError."""
+
+    @abstractmethod
+    def _add_host(self, node: Node, chain: list[Node], subnets: list[S]) -> None:
+        """Add a reservation of the last object in ``chain``, which applies in ``subnets``. Raises ValueError."""
 
     @contextlib.contextmanager
     def _reporting(self, node: Node, what: object, severity: Severity = Severity.OPTIONS) -> Iterator[None]:
@@ -79,6 +98,59 @@ class KeaServer:
             ddns.switches[key] = any((root.get(f"ddns-{key}", bool), node.get(key, bool), ddns.switches.get(key)))
         return is_on
 
+    def _define(self, node: Node, definitions: Options | Options6) -> None:
+        for each in node.children("option-def"):
+            with self._reporting(each, f"option-def {each.text('name')}"):
+                definitions.define(each)
+
+    def _option_rules(self, node: Node, definitions: Options | Options6) -> list[Rule]:
+        """Return the rules for an object's option-data. Options that are limited to a class come last, and win."""
+        rules: list[Rule] = []
+        for each in node.children("option-data"):
+            with self._reporting(each, f"option {each.text('name') or each.get('code', int)}"):
+                rules += restrict(definitions.rules(each), self._classes.guard(each))
+        return sorted(rules, key=lambda rule: rule.condition != ALWAYS)
+
+    def _subnets_and_hosts(self, root: Node, chains: list[list[Node]]) -> None:
+        """Read each subnet with its own reservations, and then the global reservations."""
+        with_global_hosts = []
+        for chain in chains:
+            with self._reporting(chain[-1], f"subnet {chain[-1].text('subnet')}", Severity.SERVICE):
+                subnet = self._subnet(chain)
+                self._suffixes[subnet] = self._suffix(chain)
+                uses_global, uses_own = _reservation_modes(chain)
+                if uses_global:
+                    with_global_hosts.append(subnet)
+                self._hosts(chain, [subnet] if uses_own else [])
+        self._hosts([root], with_global_hosts)
+
+    def _place(self, subnet: S, networks: list[Node]) -> None:
+        """Set a subnet's link, and who may use it. ``networks``: its shared network, if any, and the subnet itself."""
+        subnet.shared_network = f"{networks[0].text('name')} {networks[0].location}" if len(networks) > 1 else ""
+        subnet.interface = inherited(networks, "interface", str) or ""
+        subnet.guard = all_of(*map(self._classes.guard, networks))
+
+    def _hosts(self, chain: list[Node], subnets: list[S]) -> None:
+        """Read the reservations of the last object in ``chain``.
+
+        They apply in ``subnets``; without any, Kea ignores them.
+        """
+        for node in chain[-1].children("reservations"):
+            what = f"reservation {node.text('hostname') or node.text(self._HOST_KEY) or node.text('hw-address')}"
+            with self._reporting(node, what, Severity.SERVICE if subnets else Severity.OPERATION):
+                if not subnets:
+                    raise ValueError("not imported, as Kea ignores it; see reservations-global, reservations-in-subnet")
+                self._add_host(node, chain, subnets)
+
+    def _identify(self, host: Host, node: Node, chain: list[Node], identifiers: dict[str, list[bytes]]) -> None:
+        """Give a host its classes and label, and those ``identifiers`` that host-reservation-identifiers lists."""
+        is_late = len(chain) > 2  # in a shared network, Kea assigns a reservation's classes after choosing the lease
+        host.tags = {LATE + tag if is_late else tag for tag in self._classes.tags_of(node)}
+        host.label = node.remark()
+        for key, values in identifiers.items():
+            if (text := node.text(key)) and key in self._identifiers:
+                values.append(hardware(text) or octets(text))
+
     def _suffix(self, chain: list[Node]) -> str:
         """Return the domain that Kea appends to the host names in a subnet."""
         return (inherited(chain, "ddns-qualifying-suffix", str) or self._legacy_suffix).rstrip(".")
@@ -98,13 +170,22 @@ def inherited(chain: list[Node], key: str, kind: type[T]) -> T | None:
     return given[-1] if given else None
 
 
+def relays(networks: list[Node], read: Callable[[str], Address]) -> list[Address]:
+    """Return the relay agents of the innermost object that names any."""
+    found: list[Address] = []
+    for relay in (relay for each in networks for relay in each.children("relay")):
+        given = map(read, relay.items("ip-addresses", str) + relay.items("ip-address", str))
+        found = [each for each in given if not each.is_unspecified] or found
+    return found
+
+
 def timer_rules(node: Node) -> list[Rule]:
     """Return a rule for each of Kea's parameters that determine T1 and T2."""
     values = {key: node.get(key, float) if key.endswith("percent") else node.get(key, int) for key in TIMERS}
     return [Rule(key, value) for key, value in values.items() if value is not None and 0 <= value <= INFINITE_S]
 
 
-def reservation_modes(chain: list[Node]) -> tuple[bool, bool]:
+def _reservation_modes(chain: list[Node]) -> tuple[bool, bool]:
     """Return whether a Kea subnet uses the global reservations, and whether it uses its own."""
     mode = inherited(chain, "reservation-mode", str)
     is_off = inherited(chain, "reservations-in-subnet", bool) is False or mode in ("global", "disabled", "off")

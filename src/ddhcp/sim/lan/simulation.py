@@ -6,8 +6,6 @@ of a server's state to the checkers of this package.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from ...dhcp import Message
 from ...dhcp import constants as c
 from ...dhcp_client import ClientState
@@ -15,11 +13,8 @@ from ..addresses import as_text
 from ..client import Client
 from ..client6 import Client6
 from ..disk import Disk
-from ..fault import Fault
 from ..fault_injector import FaultInjector
 from ..machine import Host
-from ..setup import Setup
-from ..trace import Sink
 from ..world import Advance
 from .allocation import AllocationChecker
 from .availability import Availability
@@ -34,17 +29,9 @@ IN_FLIGHT_S = 2.0  # after a client's message, its lease may still be on the way
 class LanSimulation(Site):
     """A run whose setup has a ``lan``, with all checks."""
 
-    def __init__(
-        self,
-        setup: Setup,
-        seed: int = 0,
-        *,
-        trace: Sink | None = None,
-        faults: Sequence[Fault] | None = None,
-        client_numbers: Sequence[int] | None = None,
-    ) -> None:
-        super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
-        self._availability = Availability(self.engine, self.network, self._servers, setup)
+    def _add_topology(self) -> None:
+        super()._add_topology()
+        self._availability = Availability(self.engine, self.network, self._servers, self.setup)
         self._continuity = ContinuityChecker(self.observer, self._availability, self.configurations)
         self._allocation = {
             segment: AllocationChecker(self.observer, self._availability, self.configurations, segment)

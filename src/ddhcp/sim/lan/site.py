@@ -6,8 +6,6 @@ they can tell a failed server link from a dead partner.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from ...core.effects import SendDhcp, SendDhcp6
 from ...core.events import Dhcp6Received
 from ...dhcp import Message
@@ -15,29 +13,17 @@ from ...dhcp import constants as c
 from ...primitives.identifiers import Address
 from ..client import CLIENT_DELAY_S, Client
 from ..client6 import Client6
-from ..fault import Fault
 from ..machine import Host
-from ..setup import Setup
 from ..topology import STATIC_MAC
-from ..trace import Sink
 from ..world import World
 
 
 class Site(World):
     """The client networks of a LAN. A client's ``host`` is the server whose side it is on when the LAN splits."""
 
-    def __init__(
-        self,
-        setup: Setup,
-        seed: int = 0,
-        *,
-        trace: Sink | None = None,
-        faults: Sequence[Fault] | None = None,
-        client_numbers: Sequence[int] | None = None,
-    ) -> None:
-        super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
-        assert setup.lan is not None
-        self._lan = setup.lan
+    def _add_topology(self) -> None:
+        assert self.setup.lan is not None
+        self._lan = self.setup.lan
         self._servers = self.ddhcp_hosts()
         self._segments = {number: segment for segment in self._lan.segments for number in segment.clients}
         self._by_address = {
