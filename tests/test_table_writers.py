@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from pathlib import Path
 
 import pytest
@@ -76,3 +77,9 @@ def test_the_rules_name_existing_methods() -> None:
 def test_a_forbidden_write_is_found(source: str) -> None:
     assert forbidden_writes("clients/server.py", source)
     assert not forbidden_writes("bindings/granting.py", source)
+
+
+def test_no_rule_reads_the_decision_log() -> None:
+    rules = [path for path in CORE.rglob("*.py") if path.parent.name != "inspection"]
+    used = {name for path in rules for name in re.findall(r"\b_decisions\.(\w+)", path.read_text())}
+    assert {name for name in used if not name.startswith("note")} == {"arrivals", "arrivals6", "outcomes"}

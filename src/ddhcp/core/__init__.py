@@ -26,6 +26,7 @@ Each of these questions has one owner:
 * whether a lease is that of a reservation's host: ``belongs_to`` in ``state/relation.py``
 * whether this node is in a mesh or on a LAN: ``state/pool_sharing.py``
 * whether a peer is a partner: ``membership/layout.py``
+* what a client's earlier messages say about this one: ``state/selections.py``
 * how long a lease is, and why: ``LeaseTimes.length`` in ``bindings/lease_time.py``
 * whether a client's lease ends before its record does, for people: ``Lease.client_end`` in ``state/lease.py``
 * whether a client is denied, for people: ``inspection/clients.py``, which asks the rules that serve it

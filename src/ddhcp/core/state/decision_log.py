@@ -1,4 +1,7 @@
-"""Record recent decisions about each client, so that operators can see why one has no address."""
+"""Record recent decisions about each client, so that operators can see why one has no address.
+
+No rule reads this log. What the rules need of a client's past is passed on to ``selections.py``.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,7 @@ from ...primitives.identifiers import NO_ADDRESS, Address
 from .arrivals import Arrivals
 from .limits import remember
 from .outcomes import Outcomes
+from .selections import Phase, Selections
 
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
 FEW_CLIENTS: Final = 2048  # beyond these, that client is evicted once it has departed
@@ -18,7 +22,8 @@ KEPT_PER_CLIENT: Final = 8  # decisions; some 150 bytes each, so that all togeth
 MAX_NAME_BYTES: Final = 64
 MAX_REQUEST_BYTES: Final = 1024  # a longer request is not remembered; most have 300 to 600
 NO_IAID: Final = 0xFFFFFFFF  # of the made-up IA under which DHCPv6 messages without an IA are recorded
-DISCOVERED_WITHIN_S: Final = 60.0  # a client's REQUEST for an offer follows its DISCOVER within this time
+_PHASES: Final = {"DISCOVER": Phase.DISCOVERING, "REQUEST": Phase.REQUESTING}  # by message type
+_OTHER: Final = Phase.OTHER
 
 
 @dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
@@ -70,10 +75,11 @@ class HeardRequest:
 class Decisions:
     """The latest request outcomes by hardware address (chaddr, 16 bytes)."""
 
-    __slots__ = ("_latest", "_names", "_requests", "arrivals", "arrivals6", "outcomes")
+    __slots__ = ("_latest", "_names", "_requests", "arrivals", "arrivals6", "outcomes", "selections")
 
     def __init__(self) -> None:
         self.outcomes = Outcomes()
+        self.selections = Selections()
         self.arrivals = Arrivals()
         self.arrivals6 = Arrivals()
         # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
@@ -95,10 +101,7 @@ class Decisions:
         lease_s: int = 0,
         length_reason: str = "",
     ) -> None:
-        """Record the outcome of a client's request.
-
-        Repeats are only counted, so that they do not displace its history.
-        """
+        """Record the outcome of a client's request."""
         self.outcomes.note(chaddr, at, message, outcome, reason, address)
         latest = self._latest
         decision = Decision(at, message, outcome, reason, address)
@@ -108,20 +111,17 @@ class Decisions:
         if history is None:
             latest[chaddr] = [decision]
             if len(latest) > MAX_CLIENTS or (len(latest) > FEW_CLIENTS and self._has_oldest_departed(at)):
-                evicted = latest.popitem(False)[0]
-                if evicted in self._names:
-                    del self._names[evicted]
-                self._requests.pop(evicted, None)
-            return
-        latest.move_to_end(chaddr)
-        last = history[-1]
-        if address == last.address and message == last.message and outcome == last.outcome and reason == last.reason:
-            decision.times = last.times + 1
-            history[-1] = decision
-            return
-        history.append(decision)
-        if len(history) > KEPT_PER_CLIENT:
-            del history[0]
+                self._evict_oldest()
+        else:
+            latest.move_to_end(chaddr)
+            _append(history, decision)
+        self.selections.note(chaddr, _PHASES.get(message, _OTHER), address, decision.times, at)
+
+    def _evict_oldest(self) -> None:
+        chaddr = self._latest.popitem(False)[0]
+        self._names.pop(chaddr, None)
+        self._requests.pop(chaddr, None)
+        self.selections.forget(chaddr)
 
     def _has_oldest_departed(self, now: float) -> bool:
         last = next(iter(self._latest.values()))[-1]
@@ -159,15 +159,6 @@ class Decisions:
         history = self._latest.get(chaddr)
         return history[-1] if history else None
 
-    def is_discovering(self, chaddr: bytes, now: float) -> bool:
-        """Return whether a client's latest message was a recent DISCOVER or Solicit."""
-        latest = self.latest(chaddr)
-        return latest is not None and latest.message == "DISCOVER" and now <= latest.at + DISCOVERED_WITHIN_S
-
-    def recent(self, chaddr: bytes, now: float) -> list[Decision]:
-        """Return the outcomes of a client's messages that may belong to the selection of an offer under way."""
-        return [each for each in self._latest.get(chaddr, ()) if now <= each.at + DISCOVERED_WITHIN_S]
-
     def since(self, at: float) -> list[tuple[bytes, Decision]]:
         """Return the latest outcome of each client that was heard since ``at``, the most recent first."""
         return [(chaddr, history[-1]) for chaddr, history in self._latest.items() if history[-1].at >= at][::-1]
@@ -185,3 +176,16 @@ class Decisions:
             if decision.address == address
         ]
         return sorted(entries, key=lambda entry: entry[1].at)[-KEPT_PER_CLIENT:]
+
+
+def _append(history: list[Decision], new: Decision) -> None:
+    """Add a decision to a client's history. A repeat is only counted, so that it displaces no other decision."""
+    last = history[-1]
+    is_same_request = new.address == last.address and new.message == last.message
+    if is_same_request and new.outcome == last.outcome and new.reason == last.reason:
+        new.times = last.times + 1
+        history[-1] = new
+    else:
+        history.append(new)
+        if len(history) > KEPT_PER_CLIENT:
+            del history[0]

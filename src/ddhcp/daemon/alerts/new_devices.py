@@ -33,8 +33,9 @@ from ...core.effects import SaveLease, StoreEffect
 from ...core.inspection.reach import MAX_SERVERS
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
-from ...core.state.decision_log import DISCOVERED_WITHIN_S, MAX_NAME_BYTES
+from ...core.state.decision_log import MAX_NAME_BYTES
 from ...core.state.limits import remember
+from ...core.state.selections import DISCOVERED_WITHIN_S
 from ...dhcp import keys
 from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, schema

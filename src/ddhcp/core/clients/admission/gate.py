@@ -172,11 +172,11 @@ class Admission(Component):
             self._load_balancer.on_self_selected(exchange, now)
             return True
         self._load_balancer.on_server_selected(exchange, request.server_identifier or 0, now)
-        self._load_balancer.note_served_elsewhere(request.requested_address or NO_ADDRESS, now)
+        address = request.requested_address or NO_ADDRESS
+        self._load_balancer.note_served_elsewhere(address, now)
         self._context.count("dhcp.other_server_chosen")
-        self._decisions.note(
-            exchange.chaddr, now, "REQUEST", "ignored", "other-server-chosen", request.requested_address or NO_ADDRESS
-        )
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "other-server-chosen", address)
+        self._selections.note_other_server(exchange.chaddr)
         return False
 
     def check_rate(self, exchange: Exchange, reason: str, now: float, address: Address = NO_ADDRESS) -> bool:

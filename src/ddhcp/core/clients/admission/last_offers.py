@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...state.decision_log import Decisions
+from ...state.selections import Selection
 
 # A node offers last for so many DISCOVERs or Solicits after a loss. A timer would run out where new clients are rare.
 LAST_AFTER_LOSS: Final = 32
@@ -18,8 +18,7 @@ RETRANSMITS_AFTER_S: Final = 2.0  # a client accepts an offer sooner; RFC 2131 4
 class LastOffers:
     """Counts the ``remaining`` late offers of one address family."""
 
-    def __init__(self, decisions: Decisions) -> None:
-        self._decisions = decisions
+    def __init__(self) -> None:
         self.remaining = 0
 
     def on_loss(self) -> None:
@@ -33,9 +32,8 @@ class LastOffers:
         self.remaining -= 1
         return True
 
-    def on_self_selected(self, chaddr: bytes, now: float) -> None:
+    def on_self_selected(self, selection: Selection, now: float) -> None:
         """Stop offering last if a client accepts such an offer: the partner is dead, full, or loses packets too."""
-        if self.remaining:
-            latest = self._decisions.latest(chaddr)
-            if latest is None or now < latest.at + RETRANSMITS_AFTER_S:  # a later request shows only further loss
-                self.remaining = 0
+        # A later request shows only further loss.
+        if not selection.times or now < selection.at + RETRANSMITS_AFTER_S:
+            self.remaining = 0

@@ -436,8 +436,7 @@ class Associations(Component):
 
     def _is_retransmitted(self, transaction: Transaction) -> bool:
         """Return whether a Solicit has been answered before. Some clients leave the elapsed time at 0."""
-        latest = (self._decisions.latest(association.chaddr) for association in transaction.associations)
-        is_repeated = any(entry is not None and entry.times > _COPIES for entry in latest)
+        is_repeated = any(self._selections.of(each.chaddr).times > _COPIES for each in transaction.associations)
         return is_repeated or any(transaction.request.options.get(c.OPT_ELAPSED_TIME, b""))
 
     def _free_partial_offers(self, transaction: Transaction) -> None:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ...state.component import Component, State
+from ...state.selections import Phase
 from ..admission.last_offers import LastOffers
 from ..admission.load_balancing import LoadBalancer
 from .transaction import Transaction
@@ -27,7 +28,7 @@ class DeferredSolicits(Component):
         super().__init__(state)
         self._load_balancer = load_balancer
         self._answer = answer
-        self._last_offers = LastOffers(self._decisions)
+        self._last_offers = LastOffers()
         self._queue: deque[tuple[float, Transaction]] = deque()  # with the end of the delay
         self._bytes = 0
 
@@ -50,7 +51,7 @@ class DeferredSolicits(Component):
     def on_self_selected(self, transaction: Transaction, now: float) -> None:
         """Note a Request that names this node."""
         if transaction.associations:
-            self._last_offers.on_self_selected(transaction.associations[0].chaddr, now)
+            self._last_offers.on_self_selected(self._selections.of(transaction.associations[0].chaddr), now)
 
     def deadline(self) -> float:
         """Return when the next delay is over, infinity if there is none."""
@@ -65,5 +66,5 @@ class DeferredSolicits(Component):
                 self._answer(transaction, now)
 
     def _has_selected(self, transaction: Transaction) -> bool:
-        latest = self._decisions.latest(transaction.associations[0].chaddr) if transaction.associations else None
-        return latest is not None and latest.message == "REQUEST" and latest.at > transaction.began_at
+        selection = self._selections.of(transaction.associations[0].chaddr)
+        return selection.phase not in (Phase.DISCOVERING, Phase.OTHER) and selection.at > transaction.began_at

@@ -39,6 +39,7 @@ from ...state.component import Component, State
 from ...state.lease import ACTIVE, HELD, LEASED, OFFERED, Lease, is_taken
 from ...state.limits import RateLimiter
 from ...state.relation import SAME_CLIENT, may_be_guest
+from ...state.selections import Phase
 from ..admission.gate import Admission
 from ..allocation.allocator import Allocator
 from ..allocation.commit import LeaseCommitter
@@ -186,7 +187,10 @@ class RequestHandler(Component):
             return is_unused and self._nak_to_move(exchange, address, now)
         if not self._ask_owner_of_reserved(exchange, reserved, now):
             return False
+        has_missed_nak = self._has_missed_nak(exchange)
         self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", reserved)
+        if has_missed_nak:  # asking the owner is only a step towards an answer
+            self._selections.of(exchange.chaddr).phase = Phase.TOLD_TO_MOVE
         return True
 
     def _ask_owner_of_reserved(self, exchange: Exchange, address: Address, now: float) -> bool:
@@ -214,6 +218,7 @@ class RequestHandler(Component):
         is_moved = is_unlimited or self._move_rate.allows(exchange.device, now)
         if is_moved:
             self._replies.nak(exchange, "another-reserved", address, now)
+            self._selections.of(exchange.chaddr).phase = Phase.TOLD_TO_MOVE
         return is_moved
 
     def _has_missed_nak(self, exchange: Exchange) -> bool:
@@ -221,10 +226,7 @@ class RequestHandler(Component):
 
         udhcpc ignores all servers but the one whose offer it took. If that is dead, only the lease's end moves it.
         """
-        for decision in reversed(self._decisions.of(exchange.chaddr)):
-            if decision.outcome != "asking":  # that is only a step towards an answer
-                return decision.reason in ("another-reserved", "nak-rate")
-        return False
+        return self._selections.of(exchange.chaddr).phase is Phase.TOLD_TO_MOVE
 
     # --- 3. whether the client may have the address -------------------------------------------------
 
@@ -280,6 +282,7 @@ class RequestHandler(Component):
         """
         if refusal is Refusal.PARTNER_DIFFERS:
             exchange.on_ignored(refusal.value, address, now)
+            self._selections.of(exchange.chaddr).phase = Phase.LEFT_TO_PARTNER
             return
         # A RENEWING client has addressed this very server. Any other client may have its lease from another server.
         is_authoritative_here = self._context.config.policy.authoritative and (
