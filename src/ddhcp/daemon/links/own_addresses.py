@@ -24,6 +24,8 @@ from .interfaces import kernel_name
 MAX_FORMER: Final = 256  # addresses that are gone; the oldest is forgotten
 _IFA_F_DEPRECATED: Final = 0x20
 
+_IpAddress = IPv4Address | IPv6Address
+
 
 @dataclass(frozen=True, slots=True)
 class OwnAddress:
@@ -33,7 +35,7 @@ class OwnAddress:
     """
 
     interface: str
-    address: IPv4Address | IPv6Address
+    address: _IpAddress
     is_dynamic: bool = False
     is_deprecated: bool = False
     is_gone: bool = False
@@ -51,11 +53,10 @@ class OwnAddresses:
         self._monitor = netlink.ChangeMonitor()
         self.current = MachineAddresses(())
         self.on_change: Callable[[MachineAddresses], None] = lambda addresses: None
-        self._of_machine: set[IPv4Address | IPv6Address] = set()
-        self._reported: list[tuple[int, IPv4Address | IPv6Address]] = []
+        self._assigned: list[tuple[int, _IpAddress]] = []  # of the whole machine, each with its interface's index
         self._macs: frozenset[bytes] = frozenset()
-        self._present: list[OwnAddress] = []
-        self._former: OrderedDict[IPv4Address | IPv6Address, str] = OrderedDict()  # with the interface
+        self._present: list[OwnAddress] = []  # on the client interfaces
+        self._former: OrderedDict[_IpAddress, str] = OrderedDict()  # once on the client interface of that name
         self.refresh()
 
     def fileno(self) -> int:
@@ -66,50 +67,54 @@ class OwnAddresses:
         """Read the addresses again. The earlier ones stay in force if that fails."""
         with contextlib.suppress(OSError):
             self._monitor.drain()
-            wanted = {kernel_name(name): name for name in self._client_names()}
-            names = {index: wanted[name] for index, name in socket.if_nameindex() if name in wanted}
-            current = [(each.ifindex, ip_address(each.packed), each.flags) for each in netlink.addresses()]
-            self._of_machine = {address for _, address, _ in current}
-            for each in self._present:
-                if each.address not in self._of_machine:
-                    remember(self._former, each.address, each.interface, MAX_FORMER)
-            self._report([(index, address) for index, address, _ in current])
-            self._present = [
-                OwnAddress(
-                    names[index],
-                    address,
-                    is_dynamic=not flags & netlink.IFA_F_PERMANENT,
-                    is_deprecated=bool(flags & _IFA_F_DEPRECATED),
-                    machine_macs=self._macs,
-                )
-                for index, address, flags in current
-                if index in names
-            ]
+            found = [(each.ifindex, ip_address(each.packed), each.flags) for each in netlink.addresses()]
+            self._follow_machine([(index, address) for index, address, _ in found])
+            self._follow_clients(found)
 
-    def _report(self, addresses: list[tuple[int, IPv4Address | IPv6Address]]) -> None:
-        """Report changed addresses, each given with the index of its interface."""
-        if addresses == self._reported:
+    def _follow_machine(self, assigned: list[tuple[int, _IpAddress]]) -> None:
+        """Report the addresses of all interfaces, if they have changed."""
+        if assigned == self._assigned:
             return
         macs = {device.ifindex: device.mac for device in netlink.devices() if device.mac}
         self._macs = frozenset(macs.values())
-        self._reported = addresses
-        ipv4 = [(Address(int(each)), macs.get(index, bytes(6))) for index, each in addresses if each.version == 4]
-        ipv6 = [int(each) for _, each in addresses if each.version == 6 and not each.is_link_local]
+        self._assigned = assigned
+        ipv4 = [(Address(int(each)), macs.get(index, bytes(6))) for index, each in assigned if each.version == 4]
+        ipv6 = [int(each) for _, each in assigned if each.version == 6 and not each.is_link_local]
         self.current = MachineAddresses(tuple(InterfaceAddress(*each) for each in ipv4), tuple(ipv6))
         self.on_change(self.current)
 
+    def _follow_clients(self, found: list[tuple[int, _IpAddress, int]]) -> None:
+        """Update the addresses of the client interfaces, and remember those that have left the machine."""
+        remaining = self._all()
+        for each in self._present:
+            if each.address not in remaining:
+                remember(self._former, each.address, each.interface, MAX_FORMER)
+        wanted = {kernel_name(name): name for name in self._client_names()}
+        names = {index: wanted[name] for index, name in socket.if_nameindex() if name in wanted}
+        self._present = [
+            OwnAddress(
+                names[index],
+                address,
+                is_dynamic=not flags & netlink.IFA_F_PERMANENT,
+                is_deprecated=bool(flags & _IFA_F_DEPRECATED),
+                machine_macs=self._macs,
+            )
+            for index, address, flags in found
+            if index in names
+        ]
+
+    def _all(self) -> set[_IpAddress]:
+        return {address for _, address in self._assigned}
+
     def of_machine(self) -> list[str]:
         """Return the addresses of all interfaces, but for those of the loopback network."""
-        return sorted(str(address) for address in self._of_machine if not address.is_loopback)
+        return sorted(str(address) for address in self._all() if not address.is_loopback)
 
     def of_clients(self) -> tuple[OwnAddress, ...]:
         """Return the present and former addresses of the client interfaces."""
         self.refresh()  # the set of client interfaces changes without a notification
-        gone = [
-            OwnAddress(name, address, is_gone=True)
-            for address, name in self._former.items()
-            if address not in self._of_machine
-        ]
+        remaining = self._all()
+        gone = [OwnAddress(name, each, is_gone=True) for each, name in self._former.items() if each not in remaining]
         return (*self._present, *gone)
 
     def close(self) -> None:
