@@ -29,6 +29,7 @@ from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
 from .history_writer import HistoryWriter
 from .lease_rows import insert_leases
+from .migrations.block_keys import key_by_address
 from .migrations.formats import upgrade
 from .migrations.open_periods import end_open_periods
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
@@ -306,6 +307,7 @@ class SqliteStore:
             if pool is None:
                 self._pool = read_pool(db)
             else:
+                key_by_address(db, pool)
                 migrate_to_pool(db, pool)
             self._contents = read_contents(db, BlockKeys(self._pool), -self._wall_minus_boot)
             end_open_periods(db)

@@ -5,7 +5,7 @@ The same rules apply to a new entry in the store, to a copy from a peer, and to 
 
 * later than ``heard_at``: the lease ends then *at the latest*. Not every renewal is recorded, so this allows for some.
 * equal to ``heard_at``: the period is *closed*, since its end is known exactly.
-* None: the period is *open*. Versions before 0.14 wrote that for a running lease.
+* None: the period is *open*. ``migrations/open_periods.py`` gives those of leases an end.
 * earlier than ``began_at``: the row is an *end mark*, and no period. The device's lease was over at ``began_at``.
 
 A node may have missed a release while it was down or cut off. So it ends the period ``BREAK_S`` before the next ACK,

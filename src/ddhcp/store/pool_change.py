@@ -1,8 +1,7 @@
 """Adapt stored address blocks to a pool that was reconfigured while the daemon was stopped.
 
 The core names a block by its index from the pool's prefix, but the store keys it by its first address. So a new prefix
-changes no row, and only a new block size rewrites them. A store without a pool row (formats up to 5) is keyed by block
-index until it is first opened with a pool.
+changes no row, and only a new block size rewrites them.
 
 The table ``block`` has this node's blocks, and ``claim`` those of other nodes. A claim with an unknown owner *closes* a
 block: no address in it is leased until the claim expires.
@@ -76,24 +75,12 @@ def migrate_to_pool(db: sqlite3.Connection, pool: Pool) -> None:
     if former == row_of(pool):
         return
     db.execute("begin immediate")
-    if db.execute("select 1 from pool").fetchone() is None:  # unlike a damaged row, no row means an old format
-        _key_by_address(db, pool)
-    elif former is not None:
+    if former is not None:
         _, _, former_block_size = former
         if former_block_size != pool.block_size:
             _resize(db, former_block_size, pool)
     save_pool(db, row_of(pool))
     db.execute("commit")
-
-
-def _key_by_address(db: sqlite3.Connection, pool: Pool) -> None:
-    """Replace the block indices of an old store by first addresses."""
-    # No old and new key collide during the update: the indices are below 2^24, and host addresses are not.
-    for table in BLOCK_TABLES:
-        db.execute(
-            f"update or replace {table} set first_address = ? + first_address * ? where first_address between 0 and ?",
-            (pool.prefix, pool.block_size, pool.home_blocks - 1),
-        )
 
 
 def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:

@@ -21,7 +21,7 @@ MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit
 NOT_LOST: Final = 0xFFFFFFFF  # in place of the seconds since a data loss, for a member that had none
 MAX_IDENTITY: Final = 256
 LEDGER_PAGE_SIZE: Final = 1000  # bytes of the ledger in one segment
-NO_STAMP: Final = -1  # of a lease from before store format 10
+NO_STAMP: Final = -1  # of a lease that was stored without one
 
 # States of a record.
 RECORD_FREE: Final = 0

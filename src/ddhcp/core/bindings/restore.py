@@ -110,7 +110,7 @@ class Restorer(Component):
         """Send the restored leases that no replica has stored, or that have only now got a stamp.
 
         A *stamp* identifies this node's latest stored grant, so that members can tell whether a release came after that
-        grant (``grant_order.py``). Rows from before store format 10 have none.
+        grant (``grant_order.py``). Migrated rows have none.
         """
         for row in leased:
             is_stamped_anew = is_shared and row.stamp == NO_STAMP  # the members need the stamp before a release

@@ -485,7 +485,7 @@ class LeaseTable(FreeAddresses):
         """Load the stored rows of an address block and their bindings, at a fraction of the cost of :meth:`bind`."""
         block = self._blocks[index]
         for row in rows:
-            block.generations[row.address - block.first] = row.generation or 1  # older stores have none
+            block.generations[row.address - block.first] = row.generation or 1  # a migrated row has none
             if block.allocators[row.address - block.first] != row.allocator:
                 block.allocators[row.address - block.first] = row.allocator
         for lease in leases:

@@ -2,6 +2,7 @@
 
 * ``formats.py`` brings a database to the latest format, in one transaction.
 * ``wide_slots.py`` is its step to format 9.
+* ``block_keys.py`` completes the migration for blocks, once the pool is known.
 * ``losses.py`` gives a store without a ledger one, from the rows of its peers.
 * ``open_periods.py`` gives the history's open periods an end.
 * ``hosts.py`` reads the reservations of version 0.2, which the daemon moves to the shared configuration.
