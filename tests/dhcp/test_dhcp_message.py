@@ -148,7 +148,7 @@ class TestRoundTrip:
         )  # fmt: skip
         has_ciaddr = kind not in (c.DISCOVER, c.REQUEST) or (kind == c.REQUEST and not requested)  # A13
         assert (message.xid, message.secs, message.ciaddr) == (xid, secs, ciaddr if has_ciaddr else 0)
-        assert message.broadcast_flag is bool(flags)
+        assert message.flags == flags
         assert (message.message_type, message.requested_address) == (kind, requested or None)
         assert (message.client_id, message.max_size, message.lease_time_s) == (client_id, size, lease_s)
         assert message.options[c.OPT_PARAMETER_LIST] == bytes(parameters)
@@ -462,7 +462,7 @@ class TestIdentity:
 def _touch_everything(message: Message) -> None:
     for name in (
         "message_type", "requested_address", "server_identifier", "lease_time_s", "max_size", "client_id",
-        "hardware_address", "broadcast_flag", "hostname", "name",
+        "hardware_address", "hostname", "name",
     ):  # fmt: skip
         getattr(message, name)
     assert 1 < len(identity(message)) <= 256

@@ -16,7 +16,6 @@ from ddhcp.dhcp import (
     build_reply,
     encode_fqdn_reply,
     encode_option,
-    format_message,
     format_option,
     option_aliases,
     option_code,
@@ -256,14 +255,6 @@ def test_a_domain_is_not_appended_twice(sent: bytes) -> None:
     assert encode_fqdn_reply(fqdn, domain="mesh.example")[3:].lower() == b"pc.mesh.example."
 
 
-def test_messages_in_one_line() -> None:
-    message = Message(xid=5, chaddr=b"\2".ljust(16, b"\0"), options={53: b"\0", 12: b"a\nb\x1b[31m", 50: b"\1\2\3\4"})
-    text = format_message(message)
-    assert text == (
-        "type 0 xid=0x00000005 chaddr=02:00:00:00:00:00 host-name=[a\\nb\\x1b[31m] requested-address=[1.2.3.4]"
-    )
-
-
 # -- the reply's options -------------------------------------------------------------------------------------
 
 
@@ -273,6 +264,7 @@ def ask(wanted: bytes = b"", kind: int = c.DISCOVER, **options: bytes) -> Messag
 
 
 def answered(request: Message, kind: int = c.OFFER, **arguments: object) -> Message:
+    arguments.setdefault("options", OptionSet({}))
     packet = build_reply(request, kind, server_identifier=1, your_address=2, lease_time_s=60, **arguments)  # type: ignore[arg-type]
     return Message.decode(packet)
 
@@ -290,7 +282,7 @@ def test_a_default_route_goes_into_121_and_249() -> None:
 def test_a_configured_default_route_stays() -> None:
     # tests/rules.md: C15
     routes = encode_option("routes", "0.0.0.0/0 via 10.1.0.1")
-    assert answered(ask(b"\x79"), options={3: b"\x0a\1\0\2", 121: routes}).options[121] == routes
+    assert answered(ask(b"\x79"), options=OptionSet({3: b"\x0a\1\0\2", 121: routes})).options[121] == routes
 
 
 def test_option_108_is_sent_only_on_request() -> None:
@@ -316,7 +308,7 @@ def test_forced_options_are_sent_unrequested() -> None:
 def test_the_option_cache_is_keyed_by_request_list() -> None:
     options = OptionSet({6: b"\1\2\3\4", 15: b"x", 1: b"\xff\xff\0\0"})
     for wanted in (bytes((6, 15)), bytes((15,)), b"", bytes((6, 15))):
-        plain = answered(ask(wanted), options=dict(options))
+        plain = answered(ask(wanted), options=OptionSet(dict(options)))
         assert answered(ask(wanted), options=options) == plain
 
 
@@ -339,7 +331,7 @@ def test_boot_data_keeps_its_fields() -> None:
     """RFC 2131 4.1: file and sname take options only when they are free."""
     # tests/rules.md: C11
     filler = {code: bytes(50) for code in range(180, 190)}
-    reply = build_reply(ask(bytes(filler)), c.OFFER, server_identifier=1, options=filler, boot_file=b"pxe.0")
+    reply = build_reply(ask(bytes(filler)), c.OFFER, server_identifier=1, options=OptionSet(filler), boot_file=b"pxe.0")
     assert reply[108:114] == b"pxe.0\0"
     assert dict(o for o in BOOTP(reply)[DHCP].options if len(o) == 2)["dhcp-option-overload"] == 2
 
@@ -347,8 +339,8 @@ def test_boot_data_keeps_its_fields() -> None:
 def test_omitted_options_are_reported() -> None:
     # tests/rules.md: C14
     omitted: list[int] = []
-    build_reply(ask(o82=b"\1" * 255), c.NAK, server_identifier=1, text=b"x" * 250, omitted=omitted)
-    assert omitted == [82] or omitted == [56]
+    answered(ask(b"\x2b", o82=b"\1" * 255), options=OptionSet({43: b"x" * 250}), omitted=omitted)
+    assert omitted == [43]
 
 
 def test_long_values_are_split() -> None:

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from scapy.layers.dhcp import BOOTP, DHCP
 
-from ddhcp.dhcp import MIN_REPLY, Message, ReplyTemplate, build_reply, pack_option, parse_request
+from ddhcp.dhcp import MIN_REPLY, Message, OptionSet, ReplyTemplate, build_nak, build_reply, pack_option, parse_request
 from ddhcp.dhcp import constants as c
 
 SERVER, YOURS = 0x0A000001, 0x0A00A1A0
@@ -32,10 +32,10 @@ def ask(*options: Any, kind: int = c.DISCOVER, **fields: Any) -> Message:
 
 def answer(request: Message, kind: int = c.OFFER, **arguments: Any) -> bytes:
     """Build an OFFER, ACK or NAK with default arguments."""
-    given_: dict[str, Any] = {"server_identifier": SERVER}
-    if kind != c.NAK:
-        given_ |= {"your_address": YOURS, "lease_time_s": 600, "t1_s": 300, "t2_s": 525, "options": OPTIONS}
-    return build_reply(request, kind, **(given_ | arguments))
+    if kind == c.NAK:
+        return build_nak(request, server_identifier=SERVER, **arguments)
+    given_ = {"your_address": YOURS, "lease_time_s": 600, "t1_s": 300, "t2_s": 525, "options": OPTIONS} | arguments
+    return build_reply(request, kind, server_identifier=SERVER, **given_ | {"options": OptionSet(given_["options"])})
 
 
 def names(packet: bytes) -> list[Any]:
@@ -193,9 +193,7 @@ class TestContent:
         """RFC 2131 4.3.1, Table 3: nothing of a lease or a configuration, whatever the caller passes."""
         # tests/rules.md: E7
         area = option(53, b"\3") + option(61, b"\0id") + option(82, b"\1\1x") + option(55, b"\1\3\6") + b"\xff"
-        packet = answer(
-            parse_request(raw_message(area)), c.NAK, text=b"wrong network", options=OPTIONS, lease_time_s=600
-        )
+        packet = answer(parse_request(raw_message(area)), c.NAK, text=b"wrong network")
         assert codes(packet[240:]) == [53, 54, 56, 61, 82]
         assert value(packet, "error_message") == b"wrong network"
         reference = BOOTP(packet)
@@ -300,7 +298,7 @@ class TestSize:
     def test_short_replies_are_padded_to_300_bytes(self, kind: int) -> None:
         """RFC 1542 2.1: zeros behind End."""
         # tests/rules.md: C13
-        packet = answer(ask(), kind, options={})
+        packet = answer(ask(), kind) if kind == c.NAK else answer(ask(), kind, options={})
         assert len(packet) == MIN_REPLY == 300
         assert codes(packet[240:])[0] == 53
 
@@ -348,7 +346,9 @@ class TestRelayAgentOption:
     def test_left_out_if_it_does_not_fit(self, kind: int, size: int) -> None:
         """RFC 3046 2.2: then the reply goes without it."""
         # tests/rules.md: I19, C14
-        packet = answer(self.request(b"\1" * size, client_id=b"\0id"), kind, text=b"no" if kind == c.NAK else b"")
+        packet = answer(
+            self.request(b"\1" * size, client_id=b"\0id"), kind, **({"text": b"no"} if kind == c.NAK else {})
+        )
         options = Message.decode(packet).options
         assert len(packet) <= 548
         assert c.OPT_RELAY_AGENT not in options
@@ -406,10 +406,8 @@ def test_every_reply_is_well_formed(
     if max_size is not None:
         options[57] = max_size.to_bytes(2, "big")
     request = Message(chaddr=MAC.ljust(16, b"\0"), giaddr=giaddr, options=options)
-    packet = build_reply(
-        request, kind, server_identifier=SERVER, your_address=0 if kind == c.NAK else YOURS, lease_time_s=lease_s,
-        t1_s=300, t2_s=525, options=configured, text=text, mtu=mtu,
-    )  # fmt: skip
+    arguments = {"text": text} if kind == c.NAK else {"lease_time_s": lease_s, "options": configured}
+    packet = answer(request, kind, mtu=mtu, **arguments)
     assert 300 <= len(packet) <= max(576, min(max_size or 576, mtu)) - 28
     reference = BOOTP(packet)
     assert (reference.op, reference.giaddr) == (2, str(ipaddress.IPv4Address(giaddr)))
@@ -436,6 +434,6 @@ def test_every_reply_is_well_formed(
 @given(st.sampled_from(FROM_CLIENTS), st.tuples(*[st.integers(1, 2**32 - 1)] * 3), st.integers(68, 1500))
 def test_a_reply_template_matches_build_reply(data: bytes, numbers: tuple[int, int, int], mtu: int) -> None:
     request, (xid, t1_s, t2_s) = parse_request(data), numbers
-    template = ReplyTemplate(answer(request, c.ACK, mtu=mtu))
-    built = answer(request.repeated(xid, 5), c.ACK, mtu=mtu, t1_s=t1_s, t2_s=t2_s)
+    template = ReplyTemplate(answer(request, c.ACK, mtu=mtu, boot_file=b"pxe.0"))
+    built = answer(request.repeated(xid, 5), c.ACK, mtu=mtu, boot_file=b"pxe.0", t1_s=t1_s, t2_s=t2_s)
     assert template.fill(xid, t1_s, t2_s) == built

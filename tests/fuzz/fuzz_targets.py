@@ -55,7 +55,7 @@ def fuzz_dhcp(data: bytes) -> None:
         return
     message.options.pop(0, None)
     assert dhcp.Message.decode(message.encode()) == message
-    assert all(text.isprintable() for text in dhcp.format_message(message).splitlines())
+    assert all(dhcp.format_option(code, value).isprintable() for code, value in message.options.items())
     for leasequery in (False, True):
         reason = None
         try:

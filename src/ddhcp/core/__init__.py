@@ -81,7 +81,5 @@ from .errors import ConfigError
 from .node import Node
 from .pool import Pool, PoolError, dotted
 
-__all__ = ["ConfigError", "Node", "NodeConfig", "Pool", "PoolError", "dotted"]
-
 # Let these modules' frozen dataclasses be pickled and copied, also when they are compiled.
 register_frozen(*map(vars, (config, effects, events, host_table, policy, pool, records, views)))

@@ -1,4 +1,4 @@
-"""The validated configuration of a node. Parsing is done in ``ddhcp.settings``."""
+"""The validated configuration of a node. ``ddhcp.settings`` parses it, and checks each value's range."""
 
 from __future__ import annotations
 
@@ -97,24 +97,11 @@ class NodeConfig:
     sends_alerts: bool = False
 
     def __post_init__(self) -> None:
-        if self.tentative_timeout_s < MIN_TENTATIVE_TIMEOUT_S:
-            raise ConfigError(
-                f"tentative timeout {self.tentative_timeout_s} s is too short for three inquiries; "
-                f"use at least {MIN_TENTATIVE_TIMEOUT_S}"
-            )
         if not self.tentative_timeout_s < self.block_timeout_s <= MAX_BLOCK_TIMEOUT_S:
             raise ConfigError(
                 f"block timeout {self.block_timeout_s} s must be longer than the tentative timeout "
                 f"({self.tentative_timeout_s} s) and at most {MAX_BLOCK_TIMEOUT_S}"
             )
-        if self.spare_leases < 0:
-            raise ConfigError(f"spare leases {self.spare_leases} is negative; use 0 or more")
-        if self.needless_timeout_s < 0:
-            raise ConfigError(f"needless timeout {self.needless_timeout_s} s is negative; use 0 or more")
-        if self.max_new_blocks_per_min < 1:
-            raise ConfigError(f"{self.max_new_blocks_per_min} new blocks a minute: use at least 1")
-        if self.lead_time_s < 1 or self.heartbeat_s <= 0:
-            raise ConfigError("the lead time and the heartbeat interval must be positive")
         if self.lease_time_s < 1:
             raise ConfigError(f"lease time {self.lease_time_s} s is not positive (option 51)")
         self.policy.check_against(self.pool)
@@ -123,5 +110,3 @@ class NodeConfig:
                 f"{self.replicas_before_ack} replicas are to know a lease before its acknowledgement; "
                 f"there are only {self.replicas}"
             )
-        if not 0 <= self.replicas <= MAX_REPLICAS:
-            raise ConfigError(f"{self.replicas} replicas of each lease: use 0 (none) to {MAX_REPLICAS}")

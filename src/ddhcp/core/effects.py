@@ -14,15 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ..primitives.identifiers import Address, BlockIndex, NodeIdentity
-from .records import (
-    StoredBlock,
-    StoredClaim,
-    StoredLease,
-    StoredNode,
-    StoredPast,
-    StoredPeer,
-    StoredReplicaSet,
-)
+from .records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPast, StoredPeer, StoredReplicaSet
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path

@@ -74,9 +74,7 @@ class Outbox:
         self._unsaved: dict[Address, StoreEffect] = {}  # by address, the latest row that is not known to be on disk
         self._claim_failures = 0  # how often a multicast has failed
         self._claims_finished = 0  # durable multicasts that were sent or dropped
-        self._after_claim: dict[
-            Address, int
-        ] = {}  # by lease address: the number of the multicast that its reply awaits
+        self._after_claim: dict[Address, int] = {}  # by lease: the number of the multicast that its reply awaits
         # A failed claim must withhold the replies that were deferred before it, also those in batches that the driver
         # has already taken. So deferred effects are numbered from 1, in order.
         self._queued = 0  # how many have been handed to the driver with a batch

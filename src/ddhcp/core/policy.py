@@ -80,16 +80,8 @@ class Conflicts:
     probes_per_s: int = 0
 
     def __post_init__(self) -> None:
-        if self.probes_per_s < 0 or self.probes_per_s == 1:
-            raise ConfigError(f"probes per second must be at least 2, or 0 for no limit, not {self.probes_per_s}")
-        if not 0 < self.probe_timeout_s <= MAX_PROBE_TIMEOUT_S:
-            raise ConfigError(f"probe timeout {self.probe_timeout_s:g} s is not between 0 and {MAX_PROBE_TIMEOUT_S} s")
-        if not 1 <= self.probation_s <= 86400:
-            raise ConfigError(f"decline probation {self.probation_s} s is not between 1 s and a day")
-        if self.declines_per_client < 1:
-            raise ConfigError(f"declines per client {self.declines_per_client} is not positive")
-        if not 0 < self.max_declined_share <= 1:
-            raise ConfigError(f"share of declined addresses {self.max_declined_share} is not between 0 and 1")
+        if self.probes_per_s == 1:
+            raise ConfigError("probes per second must be at least 2, or 0 for no limit, not 1")
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,11 +102,6 @@ class Limits:
     nak_burst: int = 5
     total_nak_per_s: float = 100.0
     total_nak_burst: int = 1000
-
-    def __post_init__(self) -> None:
-        for limit in fields(self):
-            if getattr(self, limit.name) < 0:
-                raise ConfigError(f"limit {limit.name.replace('_', '-')} is negative; use 0 for no limit")
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,7 +83,6 @@ class PeerView:
     ``refresh_s``: its mean announcement interval, None while unknown.
     ``refreshes``, ``refreshes_lost``: announcements received, and estimated to be lost.
     ``is_trusted``: it is authenticated. ``reads_memos``: it accepts management messages.
-    ``plan_differs``: its subnets or reservations conflict with this node's.
     ``state``: "up", "silent" (overdue), "stopped" (cleanly) or "unheard" (known only indirectly).
     ``is_running``: it is up, or so little overdue that lost announcements may be the cause.
     ``incarnation``: changes at each of its restarts.
@@ -100,7 +99,6 @@ class PeerView:
     refreshes_lost: int
     software: str
     is_trusted: bool = False
-    plan_differs: bool = False
     name: str = ""
     state: str = "up"
     reads_memos: bool = False

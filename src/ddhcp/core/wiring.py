@@ -214,7 +214,7 @@ class Components(State):
         # failover: takeover and address balancing
         claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, channels, lease_times)
         takeover = AddressTakeover(self, partners, waits, publisher)
-        balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover, late_ends)
+        balancer = AddressBalancer(self, placement, claimer, publisher, takeover, late_ends)
         halves = self._halves = PrefixHalves(self, partners, waits, arbitration, unclaimed, publisher)
         self.supervisor = Supervisor(
             self,
@@ -279,7 +279,7 @@ class Components(State):
         search = AddressSearch(self, granting, termination, conflicts)
         allocator = Allocator(self, authority, unclaimed, claimer, eligibility, conflicts, search)
         committer = LeaseCommitter(self, lease_times, granting, allocator, conflicts, replies, self.configuration_delay)
-        self.wait_queue = WaitQueue(self, self.learning, borrowing, rate_limits, exchanges)
+        self.wait_queue = WaitQueue(self, self.learning, borrowing, rate_limits)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
         reserved = ReservedOffers(self, authority, unclaimed, arbitration, claimer, lookup, offers)
         wishes = self.wishes = WishedBlocks(self, ownership, claimer, exchanges)

@@ -10,69 +10,17 @@ from . import constants
 from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery
 from ._domain_names import Fqdn, encode_fqdn_reply
-from ._formatting import format_message, format_option, message_type_name, option_text, printable, unambiguous
+from ._formatting import format_option, option_text, printable, unambiguous
 from ._fqdn_policy import FqdnPolicy
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
 from ._host_labels import FORBIDDEN_NAMES, host_label
 from ._message import DecodeError, Message, is_unicast, pack_option, read_u32
 from ._option_definitions import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
 from ._option_encoding import encode_option
-from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_reply
+from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_nak, build_reply
 from ._request import MAX_CLIENT_ID, REASONS, parse_request
 from ._routes import default_gateway, route_gateways, routes_through
 from ._suboptions import BY_ENTERPRISE, suboption_at, suboptions, vendor_identifying
 from .keys import binding_identity, hardware_identity, identity
-
-__all__ = [
-    "BY_ENTERPRISE",
-    "FORBIDDEN_NAMES",
-    "MAX_CLIENT_ID",
-    "MIN_REPLY",
-    "OPTIONS",
-    "REASONS",
-    "DecodeError",
-    "Delivery",
-    "Fqdn",
-    "FqdnPolicy",
-    "Kind",
-    "Message",
-    "OptionInfo",
-    "OptionSet",
-    "ReplyTemplate",
-    "UdpFrame",
-    "binding_identity",
-    "build_bootp_reply",
-    "build_reply",
-    "checksum",
-    "constants",
-    "default_gateway",
-    "delivery",
-    "encode_fqdn_reply",
-    "encode_option",
-    "format_message",
-    "format_option",
-    "hardware_identity",
-    "host_label",
-    "identity",
-    "is_unicast",
-    "message_type_name",
-    "option_aliases",
-    "option_code",
-    "option_name",
-    "option_text",
-    "pack_option",
-    "parse_bootp",
-    "parse_request",
-    "parse_udp_frame",
-    "printable",
-    "read_u32",
-    "route_gateways",
-    "routes_through",
-    "suboption_at",
-    "suboptions",
-    "udp_frame",
-    "unambiguous",
-    "vendor_identifying",
-]
 
 register_frozen(globals())  # keeps the frozen dataclasses above copyable in the compiled build

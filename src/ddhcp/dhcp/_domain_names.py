@@ -98,23 +98,13 @@ class Fqdn:
     is_complete: bool
 
     @property
-    def wants_server_updates(self) -> bool:
-        """Option 81, flag S: the client would like the server to update its A record."""
-        return bool(self.flags & FQDN_SERVER_UPDATES)
-
-    @property
     def effective_flags(self) -> int:
         """Option 81's flags, with S set for a name without a domain, which the client cannot register itself.
 
         Windows outside a domain sends such a name with S = 0.
         """
-        is_bare = len(self.labels) <= 1 and not self.wants_no_updates
+        is_bare = len(self.labels) <= 1 and not self.flags & FQDN_NO_UPDATES
         return self.flags | FQDN_SERVER_UPDATES if is_bare else self.flags
-
-    @property
-    def wants_no_updates(self) -> bool:
-        """Option 81, flag N: the client wants no DNS updates at all."""
-        return bool(self.flags & FQDN_NO_UPDATES)
 
 
 def decode_fqdn(data: bytes) -> Fqdn | None:
@@ -163,7 +153,7 @@ def encode_fqdn_reply(fqdn: Fqdn, *, updates_a: bool = False, updates_ptr: bool 
         flags |= FQDN_SERVER_UPDATES
     elif not updates_ptr:
         flags |= FQDN_NO_UPDATES
-    if updates_a != fqdn.wants_server_updates:
+    if updates_a != bool(fqdn.flags & FQDN_SERVER_UPDATES):
         flags |= FQDN_OVERRIDE
     labels = list(fqdn.labels)
     is_complete = fqdn.is_complete

@@ -1,4 +1,4 @@
-"""Format option values and messages, including malformed ones, as human-readable text.
+"""Format option values, including malformed ones, as human-readable text.
 
 Each value type has a formatter, which raises ValueError for a malformed value. The value is then shown in hexadecimal.
 """
@@ -9,19 +9,13 @@ from collections.abc import Callable, Iterable, Mapping
 
 from . import constants as c
 from ._domain_names import decode_names
-from ._message import Message
-from ._option_definitions import Kind, kind_of, option_name
+from ._option_definitions import Kind, kind_of
 from ._option_encoding import SIP_ADDRESSES, SIP_NAMES, encode_option, encode_suboptions, encode_vendor
 from ._routes import decode_routes
 from ._suboptions import suboptions, vendor_identifying
 
 _ADDRESS_SIZE = 4
 _SHORT_NUMBER = (2, 4, 6)  # with this many digits, a text could be a decimal number, or whole bytes in hexadecimal
-
-
-def message_type_name(message_type: int) -> str:
-    """Return a DHCP message type's name, such as "DISCOVER", or "type 99" for an unknown type."""
-    return c.MESSAGE_TYPE_NAMES.get(message_type, f"type {message_type}")
 
 
 def printable(data: bytes) -> str:
@@ -73,23 +67,6 @@ def _unambiguous_item(item: str, value: bytes) -> str:
     # The digits are hexadecimal if the value has those bytes: as a sub-option behind its length, or as the whole value.
     is_hexadecimal = (bytes((len(data),)) + data in value) if equals else (data == value)
     return f"{tag}{equals}hex:{digits}" if is_hexadecimal else item
-
-
-def format_message(message: Message) -> str:
-    """Format a message's type, client, addresses and options as one line for logs and traces."""
-    words = [message_type_name(message.message_type), f"xid={message.xid:#010x}"]
-    words.append(f"chaddr={message.hardware_address.hex(':') or '-'}")
-    for name in ("ciaddr", "yiaddr", "siaddr", "giaddr"):
-        if address := getattr(message, name):
-            words.append(f"{name}={_dotted(address.to_bytes(4, 'big'))}")
-    if message.broadcast_flag:
-        words.append("broadcast")
-    words += [
-        f"{option_name(code)}=[{format_option(code, value)}]"
-        for code, value in message.options.items()
-        if code != c.OPT_MESSAGE_TYPE
-    ]
-    return " ".join(words)
 
 
 def chunks(data: bytes, size: int) -> Iterable[bytes]:

@@ -17,7 +17,6 @@ from . import constants as c
 from ._domain_names import Fqdn, decode_fqdn, has_controls
 from ._suboptions import suboptions
 
-_SIZES: Final = c.FIXED_SIZES
 _FIXED: Final = struct.Struct("!4BIHH4I16s64s128s4s")
 HEADER_SIZE: Final = _FIXED.size  # 240: the BOOTP header and the magic cookie
 _COOKIE: Final = c.MAGIC_COOKIE
@@ -174,16 +173,7 @@ class Message:
         """The first ``hlen`` bytes of chaddr, 16 at most."""
         return self.chaddr[: self.hlen]
 
-    @property
-    def broadcast_flag(self) -> bool:
-        """Whether the client cannot receive unicast before it has an address (RFC 2131 section 2)."""
-        return bool(self.flags & c.FLAG_BROADCAST)
-
     # --- fixed-size options; a wrong size counts as absent ----------------------------------------
-
-    def _fixed_size(self, code: int) -> bytes | None:
-        value = self.options.get(code)
-        return value if value is not None and len(value) == _SIZES[code] else None
 
     def _u32(self, code: int) -> int | None:
         value = self.options.get(code)
@@ -235,18 +225,7 @@ class Message:
     @property
     def rapid_commit(self) -> bool:
         """Option 80: the client accepts an ACK in reply to its DISCOVER (RFC 4039)."""
-        return self._fixed_size(c.OPT_RAPID_COMMIT) is not None
-
-    @property
-    def ipv6_only_wait_s(self) -> int | None:
-        """Option 108: how long the client disables DHCPv4, in seconds (RFC 8925 3.1)."""
-        return self._u32(c.OPT_IPV6_ONLY)
-
-    @property
-    def auto_configure(self) -> int | None:
-        """Option 116: 1 if the client may configure itself a link-local address, 0 if not (RFC 2563)."""
-        value = self._fixed_size(c.OPT_AUTO_CONFIGURE)
-        return None if value is None else value[0]
+        return self.has(c.OPT_RAPID_COMMIT)
 
     @property
     def subnet_selection(self) -> Address | None:

@@ -31,35 +31,33 @@ def decode_routes(data: bytes) -> list[tuple[int, int, bytes]]:
     return routes
 
 
+def _routes_if_valid(data: bytes) -> list[tuple[int, int, bytes]]:
+    """Return the routes of option 121; none if it is malformed."""
+    try:
+        return decode_routes(data)
+    except ValueError:
+        return []
+
+
 def routes_through(routes: bytes, is_reachable: Callable[[int], bool]) -> bytes:
     """Keep on-link routes and those with a reachable gateway. A malformed value is returned unchanged."""
-    try:
-        decoded = decode_routes(routes)
-    except ValueError:
-        return routes
+    decoded = _routes_if_valid(routes)
     kept = []
     for prefix, prefix_len, gateway in decoded:
         address = int.from_bytes(gateway, "big")
         if not address or is_reachable(address):  # gateway 0.0.0.0 marks an on-link route
             kept.append(encode_route(prefix, prefix_len, gateway))
-    return b"".join(kept)
+    return b"".join(kept) if decoded else routes
 
 
 def route_gateways(routes: bytes) -> list[int]:
     """Return the non-zero gateways of the option 121 routes; none for a malformed value."""
-    try:
-        found = [int.from_bytes(gateway, "big") for _, _, gateway in decode_routes(routes)]
-    except ValueError:
-        return []
-    return [gateway for gateway in found if gateway]
+    return [int.from_bytes(gateway, "big") for _, _, gateway in _routes_if_valid(routes) if any(gateway)]
 
 
 def default_gateway(routes: bytes) -> int:
     """Return the gateway of the default route in option 121, or 0 if there is none."""
-    try:
-        return next((int.from_bytes(gateway, "big") for _, length, gateway in decode_routes(routes) if not length), 0)
-    except ValueError:
-        return 0
+    return next((int.from_bytes(gateway, "big") for _, length, gateway in _routes_if_valid(routes) if not length), 0)
 
 
 def with_default_route(routes: bytes, routers: bytes) -> bytes:
@@ -67,9 +65,7 @@ def with_default_route(routes: bytes, routers: bytes) -> bytes:
 
     A client that supports option 121 must ignore option 3 (RFC 3442). A malformed value is returned unchanged.
     """
-    try:
-        if len(routers) < _ADDRESS_SIZE or any(prefix_len == 0 for _, prefix_len, _ in decode_routes(routes)):
-            return routes
-    except ValueError:
+    lengths = [prefix_len for _, prefix_len, _ in _routes_if_valid(routes)]
+    if not lengths or 0 in lengths or len(routers) < _ADDRESS_SIZE:
         return routes
     return routes + encode_route(0, 0, routers[:_ADDRESS_SIZE])

@@ -168,11 +168,6 @@ def names_former_host(identifier: bytes) -> bool:
     return identifier.startswith(_FORMER_HOST)
 
 
-def _as_sent(key: bytes) -> bytes:
-    """Return a key without the prefix that :func:`for_clone` may have added."""
-    return key[1 + _MAC_SIZE :] if is_clone(key) else key
-
-
 def has_identifier(key: bytes) -> bool:
     """Return whether a client has named itself by a client identifier or a DUID."""
     return key[:1] in (_CLIENT_ID, _CLONE, _USUAL_ID, _IA)
@@ -180,7 +175,7 @@ def has_identifier(key: bytes) -> bool:
 
 def client_id(key: bytes) -> bytes:
     """Return option 61 as the client sent it, b"" if it sent none."""
-    sent = _as_sent(key)
+    sent = key[1 + _MAC_SIZE :] if is_clone(key) else key  # without the prefix of for_clone()
     return sent[1:] if sent[:1] in (_CLIENT_ID, _USUAL_ID) else b""
 
 

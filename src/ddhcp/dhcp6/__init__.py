@@ -10,31 +10,6 @@ from ._addresses import is_link_local, mac_in_address, mac_in_duid
 from ._fqdn import fqdn_reply
 from ._ia import Ia, IaLease
 from ._message import MAX_RELAYS, Message, Relay
-from ._reply import MAX_REPLY_OPTIONS, build_reply, reply_port
+from ._reply import build_reply, reply_port
 from ._request import MAX_DUID, MAX_IA_LEASES, MAX_IAS, MAX_REQUEST, MIN_DUID, REASONS, parse_request
 from ._wire import pack_option
-
-__all__ = [
-    "MAX_DUID",
-    "MAX_IAS",
-    "MAX_IA_LEASES",
-    "MAX_RELAYS",
-    "MAX_REPLY_OPTIONS",
-    "MAX_REQUEST",
-    "MIN_DUID",
-    "REASONS",
-    "DecodeError",
-    "Ia",
-    "IaLease",
-    "Message",
-    "Relay",
-    "build_reply",
-    "constants",
-    "fqdn_reply",
-    "is_link_local",
-    "mac_in_address",
-    "mac_in_duid",
-    "pack_option",
-    "parse_request",
-    "reply_port",
-]

@@ -31,7 +31,7 @@ import random
 from dataclasses import dataclass, field
 
 from ..core.events import SwarmReceived
-from ..dhcp import Message, build_reply
+from ..dhcp import Message, OptionSet, build_nak, build_reply
 from ..dhcp import constants as c
 from ..primitives.identifiers import Address, BlockIndex
 from ..swarm import (
@@ -503,13 +503,15 @@ class ClassicHost(Host):
 
     def _answer(self, request: Message, kind: int, address: int) -> None:
         """Send a DHCP reply as ddhcpd does."""
-        lease_s = None if kind == c.NAK else self.setup.lease_s
-        payload = build_reply(
-            request, kind, server_identifier=self._pool.prefix + 1, your_address=Address(address), lease_time_s=lease_s,
-            options={} if kind == c.NAK else {c.OPT_SUBNET_MASK: self._pool.netmask.to_bytes(4, "big")},
-        )  # fmt: skip
+        server = self._pool.prefix + 1
         if kind == c.NAK:
-            nak = Message.decode(payload)
+            nak = Message.decode(build_nak(request, server_identifier=server))
             del nak.options[c.OPT_SERVER_ID]  # quirk 14
             payload = nak.encode()
+        else:
+            options = OptionSet({c.OPT_SUBNET_MASK: self._pool.netmask.to_bytes(4, "big")})
+            payload = build_reply(
+                request, kind, server_identifier=server, options=options, your_address=Address(address),
+                lease_time_s=self.setup.lease_s,
+            )  # fmt: skip
         self.reply(payload)

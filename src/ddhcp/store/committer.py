@@ -11,7 +11,6 @@ import math
 import os
 import time
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final
 
 from ..core.effects import Effect, Key, StoreEffect, key_of
@@ -26,7 +25,6 @@ STALLED_AFTER_S = 15.0  # a longer commit counts as failing: an ACK may wait for
 CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdown
 
 
-@dataclass(slots=True, init=False)
 class Batch:
     """The lease database rows of one commit, and the replies and other actions that wait for it.
 
@@ -35,18 +33,12 @@ class Batch:
     ``history_loss``: what damage has cost the lease history, if the commit has met any.
     """
 
-    rows: dict[Key, StoreEffect]
-    waiting: list[Effect]
-    error: str | None
-    is_recreated: bool
-    history_loss: str | None
-
     def __init__(self) -> None:
-        self.rows = {}
-        self.waiting = []
-        self.error = None
+        self.rows: dict[Key, StoreEffect] = {}
+        self.waiting: list[Effect] = []
+        self.error: str | None = None
         self.is_recreated = False
-        self.history_loss = None
+        self.history_loss: str | None = None
 
 
 class Committer:

@@ -12,15 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from ..core.events import Start
-from ..core.records import (
-    StoredBlock,
-    StoredClaim,
-    StoredLease,
-    StoredMember,
-    StoredNode,
-    StoredPeer,
-    StoredReplicaSet,
-)
+from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredMember, StoredNode, StoredPeer, StoredReplicaSet
 from ..primitives.identifiers import MAX_SLOT, NodeIdentity
 from ..system.clock import boot_time
 from .lease_rows import read_leases

@@ -89,11 +89,10 @@ class Sealer:
     """
 
     def __init__(self, ring: KeyRing, epoch: bytes) -> None:
-        self.ring = ring
         self.epoch = epoch
         self.number = 0
         self.stamp = 0
-        self._by_id = {key.key_id: key for key in ring.accepted}
+        self.renew(ring)
 
     def renew(self, ring: KeyRing) -> None:
         """Switch to new peer authentication keys."""

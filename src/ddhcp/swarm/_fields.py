@@ -9,7 +9,6 @@ from typing import Final
 from ._errors import DecodeError
 
 MAX_IDENTITY_BYTES = 256  # a type byte and a client identifier of at most 255 bytes
-MAX_HOSTNAME_BYTES = 255
 FIELD_HEAD: Final = struct.Struct("!BH")  # type, length
 Fields = Iterable[tuple[int, bytes]]  # type and value of each
 Encoded = tuple[int, int, bytes, Fields]  # command, flags, fixed part, fields

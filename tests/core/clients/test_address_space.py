@@ -243,7 +243,7 @@ def test_a_subnet_may_have_only_reservations() -> None:
 
 def test_hosts_and_classes_may_be_limited_to_subnets() -> None:
     host = Reservation((mac(1),), subnets=(LAB.network, TINY[0].network), classes=("a",))
-    group = ClientClass("a", is_assigned=True, subnets=(LAB.network,), profile=Profile(lease_time_s=99))
+    group = ClientClass("a", subnets=(LAB.network,), profile=Profile(lease_time_s=99))
     subnets = [replace(each, only=("known",)) for each in (LAB, *TINY[:2])]
     swarm = servers(1, config(*subnets, reservations=(host,), classes=(group,)))
     assert [(ack := lease(swarm, 0, 1, each)) and ack.lease_time_s for each in subnets] == [99, WEEK_S, None]

@@ -7,7 +7,6 @@ Whether the client may keep its address is still decided anew each time.
 from __future__ import annotations
 
 from collections import OrderedDict
-from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message, ReplyTemplate, read_u32
@@ -25,7 +24,6 @@ _FLAGS_AT: Final = 10
 _CIADDR_AT: Final = 12
 
 
-@dataclass(slots=True, init=False)
 class CachedRenewal:
     """A parsed renewal with its cached reply.
 
@@ -33,26 +31,18 @@ class CachedRenewal:
     line for it. Both are None until first built.
     """
 
-    request: Message
-    key: bytes
-    hostname: bytes
-    policy: ClientPolicy | None
-    address: Address
-    lease_s: int
-    answer: ReplyTemplate | None
-    notices: tuple[RunHook, Log] | None
-    used_at: float
+    __slots__ = ("address", "answer", "hostname", "key", "lease_s", "notices", "policy", "request", "used_at")
 
     def __init__(self, request: Message, key: bytes) -> None:
         self.request = request
         self.key = key
         self.hostname = request.name
-        self.policy = None
+        self.policy: ClientPolicy | None = None
         self.address = NO_ADDRESS
         self.lease_s = 0
         self.used_at = 0.0
-        self.answer = None
-        self.notices = None
+        self.answer: ReplyTemplate | None = None
+        self.notices: tuple[RunHook, Log] | None = None
 
     def find_answer(self, policy: ClientPolicy, address: Address, lease_s: int) -> ReplyTemplate | None:
         """Return the cached ACK template if it matches this policy, address and lease time."""

@@ -9,10 +9,19 @@ from __future__ import annotations
 
 import logging
 from collections import OrderedDict
-from collections.abc import Mapping
 from typing import Final
 
-from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, delivery, format_option, is_unicast
+from ...dhcp import (
+    FqdnPolicy,
+    Message,
+    OptionSet,
+    build_bootp_reply,
+    build_nak,
+    build_reply,
+    delivery,
+    format_option,
+    is_unicast,
+)
 from ...dhcp import constants as c
 from ...primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
 from ..effects import Log, RunHook, SendDhcp
@@ -225,8 +234,8 @@ class Replies4(Component):
         self._emit(SendDhcp(link.name, payload, exchange.destination, address, c.CLIENT_PORT, mac))
 
     def _build_nak(self, exchange: Exchange4, identifier: int, text: bytes) -> bytes:
-        return build_reply(
-            exchange.request, c.NAK, server_identifier=identifier, text=text,
+        return build_nak(
+            exchange.request, server_identifier=identifier, text=text,
             echo_client_id=self._context.config.policy.echo_client_id, mtu=exchange.policy.link.mtu,
         )  # fmt: skip
 
@@ -291,8 +300,6 @@ class Replies4(Component):
         # Clients that NUL-terminate their strings expect the same from the server.
         wants_nul = client_options.get(c.OPT_HOSTNAME, b"").endswith(b"\0")
         options = policy.options_with_nul if wants_nul else policy.options
-        reply_options: Mapping[int, bytes] = options
-        forced: tuple[int, ...] = ()
         selects_subnet = c.OPT_SUBNET_SELECTION in client_options and self._context.config.policy.subnet_selection
         fqdn_policy = self._context.config.fqdn_policy
         is_guest = self._is_beside_its_host(exchange, address)
@@ -309,19 +316,17 @@ class Replies4(Component):
                 adapted[c.OPT_SUBNET_SELECTION] = client_options[c.OPT_SUBNET_SELECTION]
             if is_rapid:  # RFC 4039 4
                 adapted[c.OPT_RAPID_COMMIT] = b""
-            reply_options = adapted
-            forced = options.forced  # the options that are sent unrequested; a plain dict does not carry them
+            options = OptionSet(adapted, options.forced)
         omitted: list[int] = []  # receives the options that do not fit into the reply
         payload = build_reply(
             request, kind, server_identifier=server_id(request, policy), your_address=address, lease_time_s=lease_s,
-            t1_s=t1_s, t2_s=t2_s, options=reply_options, forced=forced, next_server=policy.next_server,
+            t1_s=t1_s, t2_s=t2_s, options=options, next_server=policy.next_server,
             boot_file=policy.boot_file, server_name=policy.server_name,
             echo_client_id=self._context.config.policy.echo_client_id, mtu=policy.link.mtu, omitted=omitted,
         )  # fmt: skip
         if omitted:
             self._context.count("dhcp.options_omitted", len(omitted))
-        elif exchange.renewal is not None and lease_s and t1_s and not policy.boot_file and not policy.server_name:
-            # ``ReplyTemplate`` accepts only a reply with timers, and without boot file or server name.
+        elif exchange.renewal is not None and lease_s and t1_s:  # ``ReplyTemplate`` needs a reply with timers
             exchange.renewal.learn(policy, address, lease_s, payload)
         return payload
 

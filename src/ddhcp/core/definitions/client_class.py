@@ -83,7 +83,6 @@ class ClientClass:
     ``ranges``, ``ranges6``: addresses that only members get, in preference to others.
     ``deny``: members are not served.
     ``subnets``, ``subnets6``: where ``profile`` and ``deny`` apply; both empty for all.
-    ``is_assigned``: has no effect, and remains for released callers.
     """
 
     name: str
@@ -100,7 +99,6 @@ class ClientClass:
     none_of: tuple[str, ...] = ()
     ranges: tuple[AddressRange, ...] = ()
     subnets: tuple[Network, ...] = ()
-    is_assigned: bool = False
     ranges6: tuple[Range6, ...] = ()
     subnets6: tuple[Prefix, ...] = ()
 

@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from ...dhcp import BY_ENTERPRISE
 from ...dhcp import constants as c
 from ..definitions.client_class import ClientClass, Pattern, Sent
 
 MAX_SAMPLES: Final = 64  # each is tried with every lease; beyond this, values are no longer combined
 _RECORDED: Final = (c.OPT_HOSTNAME, c.OPT_CLIENT_ID)  # a lease has these, so they need not be invented
-_BY_ENTERPRISE: Final = (124, 125)  # options whose parts begin with a 4-byte enterprise number (RFC 3925)
 _MAX_VALUE: Final = 255
 
 
@@ -70,7 +70,7 @@ def _fitting(pattern: Pattern) -> bytes:
 def _enclosed(sent: Sent, value: bytes) -> bytes:
     """Return the option that has ``value`` in the sub-option which a criterion tests."""
     for depth in range(len(sent.path) - 1, -1, -1):
-        is_enterprise = depth == 0 and sent.code in _BY_ENTERPRISE
+        is_enterprise = depth == 0 and sent.code in BY_ENTERPRISE
         value = sent.path[depth].to_bytes(4 if is_enterprise else 1, "big") + _with_length(value)
     return value
 

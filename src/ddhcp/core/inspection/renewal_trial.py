@@ -85,7 +85,8 @@ class RenewalTrial:
         networks = self._on_same_link.get(network, (network,))
         policy = self._policies.resolve_in(networks, request, _ANY_LINK, relay_options)
         is_allowed = not policy.denied and self._fits(lease, policy.scope, policy.reservation)
-        return Renewal(is_allowed, policy.reservation, _other(policy.reserved, lease), policy.denied)
+        moves_to = None if policy.reserved == lease.address else policy.reserved
+        return Renewal(is_allowed, policy.reservation, moves_to, policy.denied)
 
     def _renewal6(
         self, lease: StoredLease, request: Message, relay_options: dict[int, bytes], scope: ScopeNumber
@@ -154,11 +155,6 @@ def trial_of(config: NodeConfig, links: Sequence[ClientLink], links6: Sequence[C
         served.links.update({link.name: link for link in links6})
         served.refresh()
     return RenewalTrial(components)
-
-
-def _other(reserved: Address | None, lease: StoredLease) -> Address | None:
-    """Return a client's reserved address, unless that is the address of its lease."""
-    return None if reserved == lease.address else reserved
 
 
 def request_of(lease: StoredLease) -> tuple[Message, dict[int, bytes]]:

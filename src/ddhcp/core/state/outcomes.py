@@ -7,6 +7,7 @@ The status reports both to the operator. No DHCP decision depends on them. The i
 from __future__ import annotations
 
 from collections import OrderedDict, deque
+from dataclasses import dataclass
 from typing import Final
 
 from ...primitives.identifiers import NO_ADDRESS, Address
@@ -80,16 +81,14 @@ class Attempts:
         self.silences = 0
 
 
+@dataclass(slots=True, eq=False)
 class Contest:
     """An address that two clients hold. It lasts ``until`` the first of their leases ends."""
 
-    __slots__ = ("address", "clients", "since", "until")
-
-    def __init__(self, address: Address, clients: tuple[bytes, bytes], since: float, until: float) -> None:
-        self.address = address
-        self.clients = clients
-        self.since = since
-        self.until = until
+    address: Address
+    clients: tuple[bytes, bytes]
+    since: float
+    until: float
 
 
 class Outcomes:

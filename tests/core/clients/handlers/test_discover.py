@@ -158,4 +158,8 @@ def test_option_108_of_a_host_wins_over_the_inherited_setting() -> None:
     )
     segment = Segment(Policy(everyone=Profile(v6only_wait_s=1800), reservations=hosts))
     offers = [segment.ask(discover(client, o55=bytes((1, 108)))) for client in (1, 2, 3)]
-    assert [(bool(x.address), x.message.ipv6_only_wait_s) for x in offers] == [(True, None), (False, 0), (False, 1800)]
+    assert [(bool(x.address), x.message.options.get(108)) for x in offers] == [
+        (True, None),
+        (False, bytes(4)),
+        (False, (1800).to_bytes(4, "big")),
+    ]

@@ -142,7 +142,7 @@ class Admission(Component):
                 arrivals.note_relayed(plan.network_of(scope).prefix, request.giaddr, now)
 
     def admit_discover(self, exchange: Exchange4, now: float) -> bool:
-        """Return whether a DISCOVER is answered now. :meth:`take_deferred` returns a deferred DISCOVER later."""
+        """Return whether a DISCOVER is answered now. The load balancer returns a deferred one later."""
         return not self._load_balancer.defer(exchange, now) and self.admit_allocation(exchange, now)
 
     def admit_allocation(self, exchange: Exchange, now: float) -> bool:
@@ -185,14 +185,6 @@ class Admission(Component):
         if reason and not is_allowed:
             exchange.on_ignored(reason, address, now)
         return is_allowed
-
-    def deadline(self) -> float:
-        """Return when :meth:`take_deferred` has the next request, infinity if none is deferred."""
-        return self._load_balancer.deadline()
-
-    def take_deferred(self, now: float) -> list[Exchange4]:
-        """Return the deferred DISCOVERs that the preferred server has not answered in time."""
-        return self._load_balancer.take_due(now)
 
     def configure(self) -> None:
         """Apply a changed DHCP policy to the admission of client messages."""

@@ -18,7 +18,7 @@ from ...membership.startup_learning import Learning
 from ...roaming.address_borrowing import AddressBorrowing
 from ...state.component import Component, State
 from ..admission.rate_limits import RateLimits
-from ..exchange import Exchange, Exchanges
+from ..exchange import Exchange
 
 WAIT_LIFETIME_S: Final = 30.0  # a live client repeats its DISCOVER sooner
 MAX_WAITING: Final = 16384  # new clients; known ones are bounded by the lease table
@@ -53,19 +53,11 @@ class _Client:
 class WaitQueue(Component):
     """FIFO queues of clients that wait for an address, by scope: reserved hosts, known clients, new ones."""
 
-    def __init__(
-        self,
-        state: State,
-        learning: Learning,
-        borrowing: AddressBorrowing,
-        rate_limits: RateLimits,
-        exchanges: Exchanges,
-    ) -> None:
+    def __init__(self, state: State, learning: Learning, borrowing: AddressBorrowing, rate_limits: RateLimits) -> None:
         super().__init__(state)
         self._learning = learning
         self._rate_limits = rate_limits
         self._borrowing = borrowing
-        self._exchanges = exchanges
         # By scope and kind of client. Each queue is keyed by client identity, in the order of the clients' last
         # DISCOVERs.
         self._queues: dict[tuple[ScopeNumber, int], dict[bytes, _Client]] = {}

@@ -20,15 +20,7 @@ from ....dhcp import Message, OptionSet, keys, option_name, suboptions
 from ....dhcp import constants as c
 from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...events import ClientLink
-from ...policy import (
-    DEFAULT_MIN_LEASE_S,
-    Broadcast,
-    ClientClass,
-    Network,
-    Profile,
-    Reservation,
-    network_of,
-)
+from ...policy import DEFAULT_MIN_LEASE_S, Broadcast, ClientClass, Network, Profile, Reservation, network_of
 from ...state.component import Component, State
 from ...state.lease import Lease
 from ...state.relation import has_hardware
