@@ -453,5 +453,6 @@ def test_a_copy_knows_when_it_asked_for_a_page_and_does_not_count_the_clock() ->
     exchange.copy(b"peer", HistoryQuery(None), lambda rows, at: asked_at.append(at), 10.0)
     page = HistoryRow(CLOCK, bytes(6), PRESENT, 0, None), HistoryRow(ADDRESS, PHONE, PRESENT, PRESENT, PRESENT)
     for now in (10.1, 10.2):
-        exchange.handle_reply(b"peer", m.PeriodsReply(requests[-1].number, page, has_more=True), now)
+        reply = m.PeriodsReply(requests[-1].number, page, has_more=True)
+        exchange.requests.handle_reply(b"peer", reply.number, reply, now)
     assert ([request.skip for request in requests], asked_at) == ([0, 1, 2], [10.0, 10.1])
