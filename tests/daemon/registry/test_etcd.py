@@ -17,9 +17,9 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
 from ddhcp.core.effects import AskRegistry
+from ddhcp.core.identity.peer import parse_address
 from ddhcp.daemon.registry.endpoint import EtcdError
 from ddhcp.daemon.registry.etcd import Etcd, KeyRange
-from ddhcp.daemon.registry.node_address import parse_address
 from ddhcp.daemon.registry.session import Session
 from ddhcp.settings import Settings, combine, parse
 from ddhcp.testbed.waiting import wait_until

@@ -10,9 +10,9 @@ import math
 import socket
 from collections.abc import Callable, Iterable
 from functools import partial
-from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
+from ...core.identity.peer import parse_address, unmapped
 from ...settings.peer_hosts import bare_host
 from ...system.clock import boot_time
 from ..runtime.deferred import Deferred
@@ -30,30 +30,17 @@ RunInThread = Callable[[Callable[[], Addresses]], Deferred[Addresses]]
 def resolve(name: str) -> Addresses:
     """Return the routable addresses of a host name, 16 bytes each. Blocks. Raises OSError."""
     answers = socket.getaddrinfo(name.encode(), None, type=socket.SOCK_DGRAM)  # bytes need no IDNA codec
-    addresses = sorted({_parse(str(answer[4][0])) for answer in answers}, key=int)
-    ipv4 = [each for each in addresses if each.ipv4_mapped and _is_unicast(each)]
-    ipv6 = [each for each in addresses if not each.ipv4_mapped and _is_unicast(each) and not each.is_link_local]
+    addresses = sorted({parse_address(str(answer[4][0])) for answer in answers})
+    unicast = {each: ip for each in addresses if not ((ip := unmapped(each)).is_multicast or ip.is_unspecified)}
+    ipv4 = [each for each, ip in unicast.items() if ip.version == 4]
+    ipv6 = [each for each, ip in unicast.items() if ip.version == 6 and not ip.is_link_local]
     if not ipv4 and not ipv6:
         raise OSError("it has no routable address")
-    return tuple(each.packed for each in (*ipv4[:MAX_ADDRESSES], *ipv6[:MAX_ADDRESSES]))
-
-
-def _parse(text: str) -> IPv6Address:
-    return IPv6Address(text if ":" in text else f"::ffff:{text}")
-
-
-def _is_unicast(address: IPv6Address) -> bool:
-    plain = address.ipv4_mapped or address
-    return not plain.is_multicast and not plain.is_unspecified
-
-
-def _plain(address: bytes) -> IPv4Address | IPv6Address:
-    parsed = IPv6Address(address)
-    return parsed.ipv4_mapped or parsed
+    return (*ipv4[:MAX_ADDRESSES], *ipv6[:MAX_ADDRESSES])
 
 
 def _is_own(address: bytes) -> bool:
-    plain = _plain(address)
+    plain = unmapped(address)
     return plain.is_loopback or interface_with_address(plain.packed) is not None
 
 
@@ -66,7 +53,7 @@ class _Host:
         self.due_at = now
         self.awaited_until = now + FIRST_ANSWER_S
         try:
-            self.addresses = (_parse(text).packed,)
+            self.addresses = (parse_address(text),)
         except ValueError:
             return  # a host name
         # An IP address needs no lookup.
@@ -103,7 +90,7 @@ class NamedPeers:
     def own_addresses(self) -> Addresses:
         """The configured peers' addresses that belong to this machine, except loopback ones. Raises OSError."""
         found = {address for host in self._hosts.values() for address in host.addresses}
-        return tuple(address for address in found if _is_own(address) and not _plain(address).is_loopback)
+        return tuple(address for address in found if _is_own(address) and not unmapped(address).is_loopback)
 
     def unresolved(self) -> tuple[str, ...]:
         """Each name whose latest lookup failed, with the reason."""

@@ -6,14 +6,13 @@ swarm and under its pool; see ``keys``.
 
 from __future__ import annotations
 
-from ...core.identity.peer import address_text
+from ...core.identity.peer import address_text, parse_address
 from ...core.pool import Pool
 from ...primitives.identifiers import NodeIdentity
 from . import keys
 from .claims import block_size_error
 from .endpoint import EtcdError
 from .etcd import Etcd, KeyRange
-from .node_address import parse_address
 
 
 class _Listing:

@@ -7,13 +7,13 @@ from pathlib import Path
 from urllib.parse import quote
 
 from ...console.errors import StartError
+from ...core.identity.peer import parse_address
 from ...core.pool import Pool
 from ...settings import Settings, schema
 from ...store import stored_files
 from ..process.secret_files import read_secret
 from .client import RegistryClient
 from .etcd import Etcd
-from .node_address import parse_address
 
 _MAX_PASSWORD_BYTES = 4096
 

@@ -4,25 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from ipaddress import IPv6Address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from ...core.identity.peer import address_text
+from ...core.identity.peer import address_text, parse_address, unmapped
 from ..links.routed_link import interface_for_address
 from .endpoint import EtcdError
 from .etcd import Etcd
 
 
-def parse_address(text: str) -> bytes:
-    """Parse an IPv4 or IPv6 address into 16 bytes. Raises ValueError."""
-    return IPv6Address(text if ":" in text else f"::ffff:{text}").packed
-
-
 def _is_loopback(address: bytes) -> bool:
     """Whether an address is reachable only from this machine."""
-    parsed = IPv6Address(address)
-    return (parsed.ipv4_mapped or parsed).is_loopback
+    return unmapped(address).is_loopback
 
 
 def saved_address(file: Path | None) -> bytes | None:
