@@ -20,15 +20,13 @@ _PADDING: Final = bytes(MIN_REPLY)
 _IP_UDP_HEADERS: Final = 28
 _MIN_DATAGRAM: Final = 576  # every client must accept this size (RFC 2131 section 2)
 
-_HEAD: Final = struct.Struct("!7I16s64s128s9sI")  # up to option 54; op, htype, hlen and hops are the first word
-_U32_OPTION: Final = struct.Struct("!BBI")
-_TWO_U32_OPTIONS: Final = struct.Struct("!BBIBBI")
+_HEAD: Final = struct.Struct("!BBBx6I16s64s128s9sI")  # up to option 54; secs and flags are one word
+_LEASE_TIME: Final = struct.Struct("!BBI")  # option 51
 _OVERLOAD: Final = struct.Struct("!BBB")
 # Bound once, to save the attribute lookup for each message.
 _pack_head: Final = _HEAD.pack
-_pack_u32_option: Final = _U32_OPTION.pack
-_pack_timers: Final = _TWO_U32_OPTIONS.pack
-_pack_timers_into: Final = _TWO_U32_OPTIONS.pack_into
+_pack_times: Final = struct.Struct("!BBI BBI BBI").pack  # options 51, 58 and 59
+_pack_timers_into: Final = struct.Struct("!BBI BBI").pack_into  # options 58 and 59
 _pack_xid_into: Final = struct.Struct("!I").pack_into
 # By message type: the magic cookie, the message type, and the server identifier's code and size.
 _OPENINGS: Final = [
@@ -39,7 +37,7 @@ _XID_AT: Final = 4
 _SNAME_AT = 44
 _FILE_AT = 108
 _COOKIE_AT = 236
-_TIMERS_AT: Final[int] = _HEAD.size + _U32_OPTION.size
+_TIMERS_AT: Final[int] = _HEAD.size + _LEASE_TIME.size
 # The values by which option 52 names the overloaded fields.
 _FILE = 1
 _SNAME = 2
@@ -166,13 +164,13 @@ def build_reply(
     flags = request.flags | c.FLAG_BROADCAST if is_relayed_inform else request.flags
     ciaddr = request.ciaddr if message_type == c.ACK else NO_ADDRESS
     head: bytes = _pack_head(
-        _first_word(request), request.xid, flags, ciaddr, your_address, next_server, request.giaddr, request.chaddr,
-        server_name, boot_file, _OPENINGS[message_type], server_identifier,
+        c.BOOTREPLY, request.htype, request.hlen, request.xid, flags, ciaddr, your_address, next_server, request.giaddr,
+        request.chaddr, server_name, boot_file, _OPENINGS[message_type], server_identifier,
     )  # fmt: skip
-    if lease_time_s is not None:
-        head += _pack_u32_option(c.OPT_LEASE_TIME, 4, lease_time_s)
-        if t1_s:
-            head += _pack_timers(c.OPT_T1, 4, t1_s, c.OPT_T2, 4, t2_s)
+    if lease_time_s is not None and t1_s:
+        head += _pack_times(c.OPT_LEASE_TIME, 4, lease_time_s, c.OPT_T1, 4, t1_s, c.OPT_T2, 4, t2_s)
+    elif lease_time_s is not None:
+        head += _LEASE_TIME.pack(c.OPT_LEASE_TIME, 4, lease_time_s)
     echoes = _echoes(request, echo_client_id)
     packet = b"%b%b%b%b%b" % (head, options.encoded(request), echoes[0], echoes[1], _END)
     if len(packet) <= MIN_REPLY:
@@ -190,8 +188,8 @@ def build_nak(
     """Encode a NAK with ``text`` as option 56. It has no addresses, and may not use file and sname (Table 3)."""
     flags = request.flags | c.FLAG_BROADCAST if request.giaddr else request.flags  # RFC 2131 4.3.2
     head = _pack_head(
-        _first_word(request), request.xid, flags, 0, 0, 0, request.giaddr, request.chaddr, b"", b"", _OPENINGS[c.NAK],
-        server_identifier,
+        c.BOOTREPLY, request.htype, request.hlen, request.xid, flags, 0, 0, 0, request.giaddr, request.chaddr, b"", b"",
+        _OPENINGS[c.NAK], server_identifier,
     )  # fmt: skip
     options = {c.OPT_MESSAGE: text} if text else {}
     return _fit(head, options, _echoes(request, echo_client_id), _payload_limit(request.max_size, mtu), 0, None)
@@ -223,10 +221,6 @@ def _payload_limit(max_size: int | None, mtu: int) -> int:
     """
     client_limit = max(max_size or _MIN_DATAGRAM, _MIN_DATAGRAM)
     return max(min(client_limit, mtu) - _IP_UDP_HEADERS, MIN_REPLY)
-
-
-def _first_word(request: Message) -> int:
-    return c.BOOTREPLY << 24 | request.htype << 16 | request.hlen << 8
 
 
 def _echoes(request: Message, echo_client_id: bool) -> tuple[bytes, bytes]:

@@ -72,7 +72,9 @@ class Selections:
 
     def note(self, chaddr: bytes, phase: Phase, address: Address, times: int, now: float) -> None:
         """Record that a client's message has been handled."""
-        selection = self._by_client[chaddr] = self.of(chaddr)
+        selection = self._by_client.get(chaddr)
+        if selection is None:
+            selection = self._by_client[chaddr] = Selection()
         selection.phase = phase
         selection.at = now
         selection.address = address
