@@ -14,6 +14,7 @@ from collections.abc import Collection, Mapping
 
 from ..console.phrases import printable
 from ..core import policy
+from ..dhcp import constants as c
 from ..settings.dhcp import MAX_NAMES
 from ..settings.options import option_key
 from .conditions import (
@@ -33,7 +34,6 @@ from .conditions import (
     operands,
     substitute,
 )  # fmt: skip
-from .options import VENDOR_CLASS
 from .toml_values import Table, match_value
 
 _MAX_NAME = 48  # characters of a generated name
@@ -195,7 +195,7 @@ def _criterion(atoms: list[Atom]) -> tuple[str, list[object], bool]:
         return str(field), values, False
     prefixes = [atom.value.decode("latin-1") for atom in atoms if atom.test is Test.STARTS and not atom.offset]
     are_text_prefixes = len(prefixes) == len(atoms) and all(x and x.isascii() and x.isprintable() for x in prefixes)
-    if field == VENDOR_CLASS and are_text_prefixes:
+    if field == c.OPT_VENDOR_CLASS and are_text_prefixes:
         return "vendor-class", list(prefixes), False
     key = option_key(field) if isinstance(field, int) else field
     return key, list(map(match_value, atoms)), True

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
 
+from ..dhcp import constants as c
 from ..settings.addresses import MAX_OCTETS
 from .conditions import (
     ALWAYS,
@@ -33,7 +34,7 @@ from .conditions import (
     negate,
     suboption_field,
 )  # fmt: skip
-from .options import PARAMETER_LIST, RELAY_AGENT, VENDOR_CLASS, is_address, parse_hex
+from .options import is_address, parse_hex
 
 MAX_NESTING = 40
 _TOKEN = re.compile(r"""'[^']*'|"[^"]*"|[!~=]\s*=|~~|[\w:.-]+|\S""")
@@ -272,7 +273,7 @@ class _Parser:
 
     def _kea_option(self, keyword: str) -> Value:
         """Read what follows the keyword of option[43].option[1].hex, relay4[1].hex or vendor[4491].exists."""
-        outer = {"relay4": RELAY_AGENT, **_VENDOR_IDENTIFYING}.get(keyword)
+        outer = {"relay4": c.OPT_RELAY_AGENT, **_VENDOR_IDENTIFYING}.get(keyword)
         steps = [str(outer)] if outer else []  # the codes or names, from the outermost option inwards
         suffix = ".option"
         while suffix == ".option":
@@ -350,7 +351,7 @@ def _integer(number: int, bits: int) -> bytes:
 def _exists(field: Field) -> Condition:
     """Return the condition that the request has a field, which is written as "starts with no bytes"."""
     # dhcpd configurations test for the parameter request list only to append to it.
-    return ALWAYS if field.name in (MAC, _HARDWARE, PARAMETER_LIST) else Atom(Test.STARTS, field.name)
+    return ALWAYS if field.name in (MAC, _HARDWARE, c.OPT_PARAMETER_LIST) else Atom(Test.STARTS, field.name)
 
 
 def _slice(field: Field, start: int, length: int | None) -> Field:
@@ -425,7 +426,7 @@ def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
         start = max(0, start - 1)
     # A test for the architecture, as in substring(option vendor-class-identifier, 15, 5) = "00007", becomes a test for
     # the whole prefix "PXEClient:Arch:00007".
-    if name == VENDOR_CLASS and 0 < start <= len(_PXE) and re.match(_PXE + rb"000\d\d", _PXE[:start] + data):
+    if name == c.OPT_VENDOR_CLASS and 0 < start <= len(_PXE) and re.match(_PXE + rb"000\d\d", _PXE[:start] + data):
         data = _PXE[:start] + data
         start = 0
     return _bytes_test(name, start, data, is_prefix=is_prefix, is_kea=is_kea)

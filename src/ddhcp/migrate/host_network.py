@@ -19,7 +19,7 @@ from ..core.policy import Network
 from ..daemon.links.auto_interfaces import further_ipv4_interfaces
 from ..daemon.links.host_network import detect_network_defaults
 from ..daemon.links.interfaces import get_interface
-from .options import DNS_SERVERS, ROUTERS
+from ..dhcp import constants as c
 
 _LONGEST_NETWORK = 30  # a longer prefix is a host address
 _IPV6_ADDRESSES = Path("/proc/net/if_inet6")  # address, index, length, scope, flags and name on each line
@@ -120,7 +120,7 @@ def local_host_network() -> HostNetwork:
             defaults = surroundings[name] = detect_network_defaults(interface)
             for address in map(IPv4Interface, (interface.ipv4, *interface.more_ipv4)):
                 addresses.append((name, address))
-                roles = {ROUTERS: defaults.forwards, DNS_SERVERS: int(address.ip) in defaults.answers_at}
+                roles = {c.OPT_ROUTER: defaults.forwards, c.OPT_DNS: int(address.ip) in defaults.answers_at}
                 missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
     network = HostNetwork(addresses, missing_roles, _resolve, _local_addresses6())
     network.mtus = mtus

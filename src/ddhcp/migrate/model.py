@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
+from ..dhcp import constants as c
 from ..settings.duid import MAX_DUID
 from .conditions import ALWAYS, CIRCUIT_ID, MAC, REMOTE_ID, Atom, Condition, Test, any_of
-from .options import CLIENT_ID, HOST_NAME
 from .report import MAX_STATEMENT, Location, Note, Severity
 from .rules import Parameters, Rule
 
@@ -116,9 +116,9 @@ class Host:
         """The match condition that identifies the reservation's client."""
         return any_of((
             *(Atom(Test.STARTS, MAC, mac) for mac in self.macs),
-            *(Atom(Test.EQUALS, CLIENT_ID, each) for each in self.client_ids),
-            *(Atom(Test.CONTAINS, CLIENT_ID, each) for each in self.duids),
-            *(Atom(Test.EQUALS, HOST_NAME, name.encode()) for name in self.called),
+            *(Atom(Test.EQUALS, c.OPT_CLIENT_ID, each) for each in self.client_ids),
+            *(Atom(Test.CONTAINS, c.OPT_CLIENT_ID, each) for each in self.duids),
+            *(Atom(Test.EQUALS, c.OPT_HOSTNAME, name.encode()) for name in self.called),
             *(Atom(Test.EQUALS, CIRCUIT_ID, each) for each in self.circuit_ids),
             *(Atom(Test.EQUALS, REMOTE_ID, each) for each in self.remote_ids),
         ))  # fmt: skip

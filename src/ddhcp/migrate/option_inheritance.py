@@ -18,19 +18,10 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from typing import Any, Generic, TypeVar
 
+from ..dhcp import constants as c
 from ..dhcp import default_gateway
 from .conditions import ALWAYS, KNOWN, MAC, NEVER, Atom, Condition, Test, all_of, any_of, constant, negate, substitute
 from .model import Host, ImportModel, Subnet, Subnet6
-from .options import (
-    BROADCAST_ADDRESS,
-    DNS_SERVERS,
-    DOMAIN_NAME,
-    HOST_NAME,
-    MICROSOFT_ROUTES,
-    ROUTERS,
-    ROUTES,
-    SUBNET_MASK,
-)  # fmt: skip
 from .report import Severity
 from .rule_evaluation import derived_options, evaluate, resolve, specialise
 from .rules import DENY, DNS_DOMAIN, UNSET, Decisions, IncompleteAddresses, Key, Parameters, when_true
@@ -38,7 +29,7 @@ from .validation import is_name
 
 Profile = dict[Key, Any]
 # ddhcp adapts the global value of these options to each subnet.
-_PER_SUBNET = (SUBNET_MASK, BROADCAST_ADDRESS, ROUTERS, ROUTES, MICROSOFT_ROUTES)
+_PER_SUBNET = (c.OPT_SUBNET_MASK, c.OPT_BROADCAST, c.OPT_ROUTER, c.OPT_CLASSLESS_ROUTES, c.OPT_MS_CLASSLESS_ROUTES)
 
 
 S = TypeVar("S", Subnet, Subnet6)
@@ -236,11 +227,11 @@ class Levels4(Levels[Subnet]):
         By default, ddhcp would derive the broadcast address from that mask.
         """
         overrides = (*self.hosts.values(), *(each.profile for each in self.classes))
-        is_mask_overridden = any(SUBNET_MASK in each for each in overrides)
+        is_mask_overridden = any(c.OPT_SUBNET_MASK in each for each in overrides)
         for subnet, profile in self.subnets.items():
-            was_sent = any(rule.key == BROADCAST_ADDRESS for scope in subnet.scopes for rule in scope)
-            if was_sent and (is_mask_overridden or SUBNET_MASK in profile):
-                profile.setdefault(BROADCAST_ADDRESS, derived_options(subnet)[BROADCAST_ADDRESS])
+            was_sent = any(rule.key == c.OPT_BROADCAST for scope in subnet.scopes for rule in scope)
+            if was_sent and (is_mask_overridden or c.OPT_SUBNET_MASK in profile):
+                profile.setdefault(c.OPT_BROADCAST, derived_options(subnet)[c.OPT_BROADCAST])
 
     def _evaluate(self, subnet: Subnet, host: Host | None) -> Parameters:
         return evaluate(self._model, subnet, host)
@@ -255,11 +246,16 @@ class Levels4(Levels[Subnet]):
                 "unknown; pass --address ADDRESS/LENGTH, or set the options"
             )
             note(location, subnet.network, cause)
-        routes = [value for code in (ROUTES, MICROSOFT_ROUTES) for _, value in parameters.get(code, ()) if value]
-        if ROUTERS in parameters and not all(map(default_gateway, routes)):
+        routes = [
+            value
+            for code in (c.OPT_CLASSLESS_ROUTES, c.OPT_MS_CLASSLESS_ROUTES)
+            for _, value in parameters.get(code, ())
+            if value
+        ]
+        if c.OPT_ROUTER in parameters and not all(map(default_gateway, routes)):
             note(location, subnet.network, "ddhcp adds the default route to the classless static routes (RFC 3442)")
         ddns_domains = _domains(parameters.pop(DNS_DOMAIN, UNSET))  # removed, since ddhcp has no such setting
-        option_domains = _domains(parameters.get(DOMAIN_NAME, UNSET))
+        option_domains = _domains(parameters.get(c.OPT_DOMAIN_NAME, UNSET))
         if self._model.ddns.enabled_at and ddns_domains != option_domains:
             cause = "ddhcp registers names under the option domain-name, which differs from the DDNS domain here"
             note(location, subnet.network, cause, Severity.OPERATION)
@@ -267,7 +263,7 @@ class Levels4(Levels[Subnet]):
     def _with_defaults(self, profile: Profile, subnet: Subnet) -> Profile:
         derived = derived_options(subnet)
         given = {key: value for key, value in profile.items() if value != derived.get(key)}
-        return {ROUTERS: None, DNS_SERVERS: None} | given  # else ddhcp would supply defaults
+        return {c.OPT_ROUTER: None, c.OPT_DNS: None} | given  # else ddhcp would supply defaults
 
     def _reserved_address(self, host: Host) -> object:
         return host.address
@@ -277,11 +273,11 @@ class Levels4(Levels[Subnet]):
 
     def _local_keys(self) -> set[Key]:
         """Return the options that must stay in their subnets. A router may be global if it suits every subnet."""
-        first = next(iter(self.subnets.values()))[ROUTERS]
+        first = next(iter(self.subnets.values()))[c.OPT_ROUTER]
         is_shared = all(
-            each[ROUTERS] == first and _suits_subnet(first, subnet) for subnet, each in self.subnets.items()
+            each[c.OPT_ROUTER] == first and _suits_subnet(first, subnet) for subnet, each in self.subnets.items()
         )
-        return {key for key in _PER_SUBNET if key != ROUTERS or not is_shared}
+        return {key for key in _PER_SUBNET if key != c.OPT_ROUTER or not is_shared}
 
     def _report_reserved_routers(self) -> None:
         """Report the reservations whose address is also that of a router or relay agent."""
@@ -291,7 +287,7 @@ class Levels4(Levels[Subnet]):
             *(each.profile for each in self.classes),
             *self.hosts.values(),
         )
-        values = {each.get(ROUTERS) or b"" for each in profiles}
+        values = {each.get(c.OPT_ROUTER) or b"" for each in profiles}
         routers = {value[at : at + 4] for value in values for at in range(0, len(value), 4)}
         routers |= {relay.packed for subnet in self.subnets for relay in subnet.relays}
         for host in self.hosts:
@@ -311,13 +307,13 @@ def _suits_subnet(routers: bytes | None, subnet: Subnet) -> bool:
 
 def _extract_hostname(host: Host) -> None:
     """Convert a reservation's host-name option (12) to its ``hostname`` setting."""
-    name_rules = [rule for scope in host.scopes[-1:] for rule in scope if rule.key == HOST_NAME]
+    name_rules = [rule for scope in host.scopes[-1:] for rule in scope if rule.key == c.OPT_HOSTNAME]
     if not name_rules or name_rules[-1].condition != ALWAYS:
         return
     data = name_rules[-1].value
     if isinstance(data, bytes) and data.isascii() and is_name(data.decode()):
         host.hostname = data.decode()
-        host.scopes = [*host.scopes[:-1], [rule for rule in host.scopes[-1] if rule.key != HOST_NAME]]
+        host.scopes = [*host.scopes[:-1], [rule for rule in host.scopes[-1] if rule.key != c.OPT_HOSTNAME]]
 
 
 def _decide_mac_test(atom: Atom, host: Host) -> Condition:

@@ -11,6 +11,7 @@ from ipaddress import IPv4Address, IPv6Address
 
 from ..core.policy import OWN_OPTIONS
 from ..dhcp import OPTIONS, Kind, encode_option, option_code
+from ..dhcp import constants as c
 from .rules import Rule, Suboption
 
 # Names that dnsmasq (--help dhcp), Kea and ISC dhcpd (dhcp-options(5)) use and ddhcp does not.
@@ -37,28 +38,7 @@ _NAMES = {
     "pxe-client-id": 97, "cablelabs-client-conf": 122, "vivco": 124, "vivso": 125, "loader-reboottime": 211,
     "server-ip-address": 255,
 }  # fmt: skip
-SUBNET_MASK = 1
-ROUTERS = 3
-DNS_SERVERS = 6
-HOST_NAME = 12
-DOMAIN_NAME = 15
-BROADCAST_ADDRESS = 28
-LEASE_TIME = 51
-SERVER_ID = 54
-PARAMETER_LIST = 55
-RENEWAL_TIME = 58
-REBINDING_TIME = 59
-ARCHITECTURE = 93
-VENDOR_CLASS = 60
-CLIENT_ID = 61
-TFTP_SERVER_NAME = 66
-BOOT_FILE_NAME = 67
-USER_CLASS = 77
-RELAY_AGENT = 82
-DOMAIN_SEARCH = 119
 SIP_SERVERS = 120
-ROUTES = 121
-MICROSOFT_ROUTES = 249
 MAX_BYTES = 1024  # maximum option length, as in ddhcp's configuration
 _BOOLEAN_WORDS = {"1": "true", "0": "false", "on": "true", "off": "false", "yes": "true", "no": "false"}
 NUMBERS = frozenset((Kind.U8, Kind.U16, Kind.U32, Kind.I32))
@@ -66,8 +46,6 @@ LISTS = frozenset(
     (Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR)
 )
 RAW = frozenset((Kind.BYTES, Kind.SIP_SERVERS, Kind.SUBOPTIONS, Kind.VENDOR))  # opaque to the other servers
-VENDOR_SPECIFIC = 43
-VENDOR_IDENTIFYING = 125
 _HEX_WITH_COLONS = re.compile(r"[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2})*")
 _INTEGER_TYPE = re.compile(r"int(?:eger)?\s*(8|16|32)$")
 
@@ -149,7 +127,7 @@ def encode_typed(kind: str, value: str) -> bytes:
     if kind in ("ip6-address", "ipv6-address"):
         return IPv6Address(value).packed
     if kind in ("fqdn", "domain-name"):
-        return encode_option(DOMAIN_SEARCH, [value])
+        return encode_option(c.OPT_DOMAIN_SEARCH, [value])
     raise ValueError(f"the option type {kind} is not supported; write the value in hexadecimal")
 
 
@@ -202,7 +180,7 @@ def option_rule(code: int, data: bytes | None, space: str = "") -> Rule:
         raise ValueError("the value is too long for an option")
     if space:
         return Rule(Suboption(space, code), data)
-    if code in (LEASE_TIME, RENEWAL_TIME, REBINDING_TIME):
+    if code in (c.OPT_LEASE_TIME, c.OPT_T1, c.OPT_T2):
         return Rule(code, int.from_bytes(data[-4:], "big") if data else None)
     if code in OWN_OPTIONS:
         raise ValueError(f"ddhcp sets option {code} itself")

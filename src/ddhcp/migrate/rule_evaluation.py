@@ -16,9 +16,9 @@ from functools import partial
 from itertools import combinations
 
 from ..core.policy import OWN_OPTIONS
+from ..dhcp import constants as c
 from .conditions import ALWAYS, NEVER, Atom, Condition, Test, all_of, constant, excludes, substitute
 from .model import Host, ImportModel, Subnet
-from .options import BOOT_FILE_NAME, BROADCAST_ADDRESS, SUBNET_MASK, TFTP_SERVER_NAME
 from .rules import (
     BOOT_FILE,
     DNS_DOMAIN,
@@ -62,7 +62,7 @@ def resolve(condition: Condition, host: Host | None, pool: int | None = None) ->
 
 def derived_options(subnet: Subnet) -> dict[Key, bytes]:
     """Return the options that ddhcp derives from the subnet's prefix."""
-    return {SUBNET_MASK: subnet.network.netmask.packed, BROADCAST_ADDRESS: subnet.network[-1].packed}
+    return {c.OPT_SUBNET_MASK: subnet.network.netmask.packed, c.OPT_BROADCAST: subnet.network[-1].packed}
 
 
 def evaluate(model: ImportModel, subnet: Subnet, host: Host | None = None) -> Parameters:
@@ -132,7 +132,7 @@ def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | 
     model.derive(parameters)
     defaults: dict[Key, object] = {**derived_options(subnet)}
     given = {key for key, decisions in parameters.items() if decisions != UNSET}
-    is_booting = BOOT_FILE in given or (BOOT_FILE_NAME in given and given & {TFTP_SERVER_NAME, SERVER_NAME})
+    is_booting = BOOT_FILE in given or (c.OPT_BOOT_FILE in given and given & {c.OPT_TFTP_SERVER, SERVER_NAME})
     if is_booting:  # write the old server's default for siaddr, since ddhcp would otherwise choose its own
         defaults[NEXT_SERVER] = subnet.default_next_server or IncompleteAddresses()
     for key, value in defaults.items():

@@ -13,6 +13,7 @@ from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from ..console.phrases import printable
+from ..dhcp import constants as c
 from ..settings.dhcp import MAX_CLASSES, MAX_RESERVATIONS, MAX_SUBNETS
 from ..settings.value_types import toml, toml_key
 from . import ddns, name_resolution
@@ -27,7 +28,6 @@ from .ipv6.leases import note_new_server
 from .ipv6.tables import Builder6
 from .model import Host, ImportFailed, ImportModel, Subnet, Subnet6
 from .option_inheritance import Levels4, Profile
-from .options import RELAY_AGENT
 from .report import Location, report, wrap
 from .rules import TIMES, LeaseTimes
 from .tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table, label_table, reaches_dhcpv6
@@ -143,7 +143,9 @@ def _server_settings(model: ImportModel, entries: dict[str, list[Table]]) -> Tab
     has_ipv6 = any(":" in table["network"] for table in entries["subnet"])
     settings = {
         # The old servers also match the port that a switch has added without relaying.
-        "trust-option-82": any(key in (CIRCUIT_ID, REMOTE_ID) or key.startswith(f"{RELAY_AGENT}.") for key in keys),
+        "trust-option-82": any(
+            key in (CIRCUIT_ID, REMOTE_ID) or key.startswith(f"{c.OPT_RELAY_AGENT}.") for key in keys
+        ),
         "route-prefixes": model.dhcp6.routes_prefixes and "prefix-pools" in keys,
         "server-duid": has_ipv6 and model.dhcp6.server_duid,
     }

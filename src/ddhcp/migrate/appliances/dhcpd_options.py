@@ -13,6 +13,7 @@ import base64
 import json
 import re
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, Atom, Condition, Test, any_of
 from ..files import Files
 from ..isc import syntax as isc_syntax
@@ -20,20 +21,7 @@ from ..isc.options import Options as IscOptions
 from ..isc.scopes import LEASE_TIMES
 from ..kea import options as kea_options
 from ..kea import syntax as kea_syntax
-from ..options import (
-    ARCHITECTURE,
-    BOOT_FILE_NAME,
-    DNS_SERVERS,
-    DOMAIN_NAME,
-    DOMAIN_SEARCH,
-    ROUTERS,
-    TFTP_SERVER_NAME,
-    USER_CLASS,
-    VENDOR_CLASS,
-    encode,
-    is_address,
-    option_rule,
-)
+from ..options import encode, is_address, option_rule
 from ..report import Severity
 from ..rules import BOOT_FILE, INFINITE_S, NEXT_SERVER, AlwaysSend, Rule
 from .context import Context
@@ -49,12 +37,12 @@ _MTU = 26
 _LDAP = 95
 _HYBRID_NODE = b"\x08"
 # The option that each field sets: the fields with lists of servers, then those with a text.
-_SERVERS = {"dnsserver": DNS_SERVERS, "ntpserver": NTP_SERVERS, "winsserver": NETBIOS_SERVERS}
-_TEXTS = {"domain": DOMAIN_NAME, "tftp": TFTP_SERVER_NAME, "ldap": _LDAP}
+_SERVERS = {"dnsserver": c.OPT_DNS, "ntpserver": NTP_SERVERS, "winsserver": NETBIOS_SERVERS}
+_TEXTS = {"domain": c.OPT_DOMAIN_NAME, "tftp": c.OPT_TFTP_SERVER, "ldap": _LDAP}
 
 
 def _architecture(*types: int) -> Condition:
-    return any_of(Atom(Test.EQUALS, ARCHITECTURE, each.to_bytes(2)) for each in types)
+    return any_of(Atom(Test.EQUALS, c.OPT_CLIENT_ARCHITECTURE, each.to_bytes(2)) for each in types)
 
 
 # The clients of each boot file, and a name for their class. The last match wins.
@@ -64,8 +52,8 @@ _BOOT_FILES = {
     "filename64": (_architecture(7, 9), "UEFI x64"),
     "filename32arm": (_architecture(10), "UEFI ARM32"),
     "filename64arm": (_architecture(11), "UEFI ARM64"),
-    "uefihttpboot": (Atom(Test.STARTS, VENDOR_CLASS, b"HTTPClient"), "UEFI HTTP"),
-    "filenameipxe": (Atom(Test.EQUALS, USER_CLASS, b"iPXE"), "iPXE"),
+    "uefihttpboot": (Atom(Test.STARTS, c.OPT_VENDOR_CLASS, b"HTTPClient"), "UEFI HTTP"),
+    "filenameipxe": (Atom(Test.EQUALS, c.OPT_USER_CLASS, b"iPXE"), "iPXE"),
 }
 
 
@@ -84,7 +72,7 @@ class DhcpdOptions:
         root = self._firewall.root
         rules = [Rule(DEFAULT_LEASE, _DEFAULT_LEASE_S)]
         with self._context.reporting(root.one("system/domain"), "domain"):
-            rules.append(option_rule(DOMAIN_NAME, self._firewall.domain.encode()))
+            rules.append(option_rule(c.OPT_DOMAIN_NAME, self._firewall.domain.encode()))
         return rules + self._custom_json(root.one("kea"))
 
     def of_interface(self, record: Record) -> list[Rule]:
@@ -148,10 +136,10 @@ class DhcpdOptions:
         context = self._context
         rules = self._texts(record, _TEXTS)
         if record.text("tftp"):
-            rules += self._texts(record, {"bootfilename": BOOT_FILE_NAME})
+            rules += self._texts(record, {"bootfilename": c.OPT_BOOT_FILE})
         else:
             self._note_unused(record, "bootfilename")
-        for key, code in (_SERVERS | {"gateway": ROUTERS}).items():
+        for key, code in (_SERVERS | {"gateway": c.OPT_ROUTER}).items():
             names = [each for each in record.items(key) if each != "none"]
             if self._is_kea and code == NTP_SERVERS:
                 names = list(filter(is_address, names))
@@ -160,13 +148,15 @@ class DhcpdOptions:
                     rules.append(option_rule(code, packed(context.addresses(record.one(key), names))))
         if record.items("winsserver"):
             rules.append(Rule(NETBIOS_NODE_TYPE, _HYBRID_NODE))
-        for key, code in {"domainsearchlist": DOMAIN_SEARCH, "interface_mtu": _MTU}.items():
+        for key, code in {"domainsearchlist": c.OPT_DOMAIN_SEARCH, "interface_mtu": _MTU}.items():
             if values := re.findall(r"[^ ;,]+", record.text(key)):
                 with context.reporting(record.one(key), key):
                     rules.append(option_rule(code, encode(code, values)))
         if self._is_kea:
             codes = {rule.key for rule in rules}
-            rules += (Rule(AlwaysSend(code), True) for code in (DOMAIN_NAME, DOMAIN_SEARCH) if code in codes)
+            rules += (
+                Rule(AlwaysSend(code), True) for code in (c.OPT_DOMAIN_NAME, c.OPT_DOMAIN_SEARCH) if code in codes
+            )
         return rules
 
     def _texts(self, record: Record, codes: dict[str, int]) -> list[Rule]:
@@ -192,13 +182,13 @@ class DhcpdOptions:
         """Return the rules for network booting: a boot file for each kind of client, the boot server and root path."""
         if not is_set(record, "netboot"):
             return []
-        key = BOOT_FILE_NAME if self._is_kea else BOOT_FILE
+        key = c.OPT_BOOT_FILE if self._is_kea else BOOT_FILE
         files = filter(record.text, _BOOT_FILES)
         rules = [Rule(key, self._string(record.text(each)), _BOOT_FILES[each][0]) for each in files]
         servers = self._context.addresses(record, record.items("nextserver") or record.items("next-server"))
         rules += (Rule(NEXT_SERVER, each) for each in servers[:1])
         if record.text("uefihttpboot") and not self._is_kea:
-            rules.append(Rule(VENDOR_CLASS, b"HTTPClient"))
+            rules.append(Rule(c.OPT_VENDOR_CLASS, b"HTTPClient"))
         return rules + self._texts(record, {"rootpath": _ROOT_PATH})
 
     def _custom_options(self, record: Record) -> list[Rule]:

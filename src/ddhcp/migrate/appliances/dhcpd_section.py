@@ -17,10 +17,10 @@ import re
 from collections import Counter
 from ipaddress import IPv4Address, IPv4Network
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, DECLARED, KNOWN, Atom, Condition, Test, all_of, any_of, negate
 from ..kea.options import octets
 from ..model import Host, Pool, Range, Subnet
-from ..options import DNS_SERVERS, ROUTERS
 from ..report import Severity
 from ..rules import BROADCAST, Rule, restrict
 from .context import DYNAMIC_DNS, Context
@@ -111,10 +111,10 @@ class DhcpdSection:
         if resolvers != [address.ip] and not record.items("dnsserver"):
             cause = "the firewall's own resolvers are off; clients get its upstream servers, if any; check dns-servers"
             self._context.note(record, address.network, cause)
-        rules = [Rule(DNS_SERVERS, packed(resolvers) or None)]
+        rules = [Rule(c.OPT_DNS, packed(resolvers) or None)]
         if not record.text("gateway"):
             if firewall.is_router():
-                rules.append(Rule(ROUTERS, address.ip.packed))
+                rules.append(Rule(c.OPT_ROUTER, address.ip.packed))
             else:
                 cause = "clients get no router, as the firewall has no IPv4 gateway; set routers if they need one"
                 self._context.note(record, address.network, cause)

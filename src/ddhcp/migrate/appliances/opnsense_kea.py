@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, Test
 from ..kea.options import octets
 from ..model import Host, Pool, Subnet
-from ..options import DOMAIN_NAME, RAW, code_of, encode, encode_typed, kind_of, option_rule
+from ..options import RAW, code_of, encode, encode_typed, kind_of, option_rule
 from ..report import Severity
 from ..rules import NEXT_SERVER, AlwaysSend, Rule, restrict
 from .context import DYNAMIC_DNS, Context
@@ -76,7 +77,7 @@ class OpnsenseKea:
             with self._context.reporting(record.one("pools"), text, Severity.SERVICE):
                 subnet.pools.append(Pool(record.one("pools").location, [address_range(text)]))
         lease_s = number(record.text("valid_lifetime") or self._general.text("valid_lifetime") or _DEFAULT_LEASE)
-        defaults = [*fixed_lease(lease_s), option_rule(DOMAIN_NAME, self._firewall.domain.encode())]
+        defaults = [*fixed_lease(lease_s), option_rule(c.OPT_DOMAIN_NAME, self._firewall.domain.encode())]
         subnet.scopes = [defaults, self._rules(record)]
         subnet.switches["ignore-client-id"] = record.text("match-client-id") == "0"
         if record.text("ddns_dns_server"):

@@ -14,10 +14,11 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from itertools import pairwise
 
+from ...dhcp import constants as c
 from ..conditions import Atom, Condition, Test, any_of, negate
 from ..isc import scopes
 from ..model import Host, Pool, Range, Subnet
-from ..options import VENDOR_CLASS, code_of, is_address
+from ..options import code_of, is_address
 from ..report import Severity
 from ..rules import DENY, Rule, restrict
 from ..validation import is_servable
@@ -322,7 +323,7 @@ def _own_address(server: _Server, client: IPv4Address) -> IPv4Address | None:
 def _matcher_condition(matcher: Record) -> Condition:
     """Return the test of a matcher (``code=60 value=...``) or of a vendor-class-id entry (``vid=...``)."""
     if matcher.has("vid"):
-        return comparison(Test.EQUALS, VENDOR_CLASS, octets(matcher.text("vid")))
+        return comparison(Test.EQUALS, c.OPT_VENDOR_CLASS, octets(matcher.text("vid")))
     text = matcher.text("value")
     test = Test.CONTAINS if matcher.text("matching-type") == "substring" else Test.EQUALS
     return comparison(test, code_of(matcher.text("code")), hexadecimal(text) if text.startswith("0x") else octets(text))

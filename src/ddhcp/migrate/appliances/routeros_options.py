@@ -14,7 +14,8 @@ import re
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
-from ..options import DNS_SERVERS, DOMAIN_NAME, ROUTERS, SUBNET_MASK, is_address, option_rule
+from ...dhcp import constants as c
+from ..options import is_address, option_rule
 from ..report import Severity
 from ..rules import BOOT_FILE, BROADCAST, NEXT_SERVER, AlwaysSend, Rule
 from .context import Context
@@ -25,8 +26,8 @@ from .values import NETBIOS_SERVERS, NTP_SERVERS, fixed_lease, hexadecimal, numb
 
 _CAPWAP = 138
 _ADDRESS_LISTS = {
-    "gateway": ROUTERS,
-    "dns-server": DNS_SERVERS,
+    "gateway": c.OPT_ROUTER,
+    "dns-server": c.OPT_DNS,
     "ntp-server": NTP_SERVERS,
     "wins-server": NETBIOS_SERVERS,
     "caps-manager": _CAPWAP,
@@ -75,7 +76,7 @@ class RouterOptions:
         client_network = network.around(address)
         rules = self._implied(network, own)
         if network.length:
-            rules.append(Rule(SUBNET_MASK, client_network.netmask.packed))
+            rules.append(Rule(c.OPT_SUBNET_MASK, client_network.netmask.packed))
         for key, code in _ADDRESS_LISTS.items():
             with context.reporting(record, key):
                 if addresses := _addresses(record, key):
@@ -83,7 +84,7 @@ class RouterOptions:
         with context.reporting(record, "next-server"):
             rules += (Rule(NEXT_SERVER, each) for each in _addresses(record, "next-server"))
         with context.reporting(record, "domain"):
-            rules.append(option_rule(DOMAIN_NAME, octets(record.text("domain"))))
+            rules.append(option_rule(c.OPT_DOMAIN_NAME, octets(record.text("domain"))))
         rules.append(Rule(BOOT_FILE, octets(record.text("boot-file-name")) or None))
         rules += self.of_entry(record, network)
         context.note_unread(record, "comment|dns-none|ntp-none")
@@ -105,7 +106,7 @@ class RouterOptions:
         self._context.note(record, network.addresses, cause)
         servers = [own] if own and dns.is_on("allow-remote-requests") else []
         servers += map(IPv4Address, filter(is_address, dns.text("servers").split(",")))
-        return [Rule(DNS_SERVERS, packed(dict.fromkeys(servers)) or None)]
+        return [Rule(c.OPT_DNS, packed(dict.fromkeys(servers)) or None)]
 
     def of_entry(self, record: Record, network: Network | None) -> list[Rule]:
         """Return the rules for the custom options and lease time of a network, server, matcher or static lease."""

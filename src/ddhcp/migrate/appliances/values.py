@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv4Network
 
+from ...dhcp import constants as c
 from ..conditions import MAC, Atom, Condition, Test
 from ..isc.scopes import LEASE_TIMES
 from ..model import Range
-from ..options import LEASE_TIME, hardware, option_rule, parse_hex
+from ..options import hardware, option_rule, parse_hex
 from ..rules import INFINITE_S, Rule
 
 NETBIOS_SERVERS = 44
@@ -80,4 +81,4 @@ def fixed_lease(seconds: int) -> list[Rule]:
 
 def option_rules(code: int, data: bytes) -> list[Rule]:
     """Return the rules for an option of a server in which option 51 sets the lease time."""
-    return fixed_lease(int.from_bytes(data)) if code == LEASE_TIME else [option_rule(code, data)]
+    return fixed_lease(int.from_bytes(data)) if code == c.OPT_LEASE_TIME else [option_rule(code, data)]

@@ -10,6 +10,7 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 
 from ...dhcp import Kind
+from ...dhcp import constants as c
 from ..conditions import (
     ALWAYS,
     CIRCUIT_ID,
@@ -24,21 +25,7 @@ from ..conditions import (
     suboption_field,
 )
 from ..isc import scopes
-from ..options import (
-    BOOT_FILE_NAME,
-    CLIENT_ID,
-    LEASE_TIME,
-    RAW,
-    RELAY_AGENT,
-    TFTP_SERVER_NAME,
-    USER_CLASS,
-    VENDOR_CLASS,
-    VENDOR_SPECIFIC,
-    encode,
-    encode_typed,
-    kind_of,
-    option_rule,
-)
+from ..options import RAW, encode, encode_typed, kind_of, option_rule
 from ..report import Severity
 from ..rules import BOOT_FILE, NEXT_SERVER, UNSET, Parameters, Rule, encapsulate, first_set, restrict
 from .context import Context
@@ -55,14 +42,14 @@ _TYPES = {
     "ipv4address": "ipv4-address",
     "ipv6address": "ipv6-address",
 }
-_CLASSES = {"VendorClass": VENDOR_CLASS, "UserClass": USER_CLASS}
+_CLASSES = {"VendorClass": c.OPT_VENDOR_CLASS, "UserClass": c.OPT_USER_CLASS}
 _FIELDS: dict[str, int | str] = {
     **_CLASSES,
-    "ClientId": CLIENT_ID,
-    "RelayAgent": RELAY_AGENT,
+    "ClientId": c.OPT_CLIENT_ID,
+    "RelayAgent": c.OPT_RELAY_AGENT,
     "CircuitId": CIRCUIT_ID,
     "RemoteId": REMOTE_ID,
-    "SubscriberId": suboption_field(RELAY_AGENT, 6),
+    "SubscriberId": suboption_field(c.OPT_RELAY_AGENT, 6),
 }
 # By whether a value has a wildcard at its start, and at its end.
 _TESTS = {
@@ -115,12 +102,12 @@ class WindowsOptions:
         data = self._value(record, code)
         rules = option_rules(code, data)
         # Windows repeats options 66 and 67 in the header fields that boot ROMs read.
-        if code == BOOT_FILE_NAME:
+        if code == c.OPT_BOOT_FILE:
             rules.append(Rule(BOOT_FILE, data or None))
-        elif code == TFTP_SERVER_NAME:
+        elif code == c.OPT_TFTP_SERVER:
             servers = self._context.addresses(record, [each for each in record.items("Value") if "/" not in each])
             rules.append(Rule(NEXT_SERVER, servers[0] if servers else IPv4Address(0)))
-        elif code == VENDOR_CLASS and data == b"PXEClient":
+        elif code == c.OPT_VENDOR_CLASS and data == b"PXEClient":
             cause = "this sends boot ROMs to WDS on the DHCP server itself; remove the option, and let WDS use port 67"
             self._context.note(record, "option 60", cause)
         return rules
@@ -131,7 +118,7 @@ class WindowsOptions:
         ``code`` is 0 for a vendor's option, which has no standard type.
         """
         values = [each.value for each in record.all("Value") if each.value]
-        kind = self._types.get(_key(record), "dword" if code == LEASE_TIME else "")
+        kind = self._types.get(_key(record), "dword" if code == c.OPT_LEASE_TIME else "")
         if kind == "string" and kind_of(code) is not Kind.DOMAINS:
             return "\0".join(values).encode()
         if kind in _TYPES:
@@ -177,7 +164,7 @@ class WindowsOptions:
             data = self._class_data(text.strip("*")) if key in _CLASSES else hexadecimal(text.strip("*-"))
             if key == "ClientId" and test in (Test.EQUALS, Test.STARTS):  # Windows may omit the type byte
                 by_mac = [mac_prefix(text)] if len(data) <= MAC_BYTES else []
-                return any_of((Atom(test, CLIENT_ID, data), Atom(test, CLIENT_ID, data, offset=1), *by_mac))
+                return any_of((Atom(test, c.OPT_CLIENT_ID, data), Atom(test, c.OPT_CLIENT_ID, data, offset=1), *by_mac))
             return comparison(test, _FIELDS[key], data)
         return UNSUPPORTED
 
@@ -190,5 +177,5 @@ def _key(option: Record) -> tuple[str, str]:
 def derive(parameters: Parameters) -> None:
     """Pack the options of the client's vendor class into option 43, and compute the lease times."""
     vendor = encapsulate(parameters, _VENDOR_SPACE)
-    parameters[VENDOR_SPECIFIC] = first_set(vendor, parameters.get(VENDOR_SPECIFIC, UNSET))
+    parameters[c.OPT_VENDOR_SPECIFIC] = first_set(vendor, parameters.get(c.OPT_VENDOR_SPECIFIC, UNSET))
     scopes.derive(parameters)

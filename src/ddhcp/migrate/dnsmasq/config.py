@@ -18,6 +18,7 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6
 from pathlib import Path
 
 from ...dhcp import Kind
+from ...dhcp import constants as c
 from .. import hosts_file
 from ..conditions import (
     ALWAYS,
@@ -40,14 +41,6 @@ from ..ipv6 import server_duid
 from ..ipv6.options import ENTERPRISE_BYTES
 from ..model import NO_EQUIVALENT, Host, ImportFailed, ImportModel, SubnetIndex
 from ..options import (
-    DOMAIN_NAME,
-    HOST_NAME,
-    LEASE_TIME,
-    RELAY_AGENT,
-    USER_CLASS,
-    VENDOR_CLASS,
-    VENDOR_IDENTIFYING,
-    VENDOR_SPECIFIC,
     code_of,
     hardware,
     is_address,
@@ -76,7 +69,7 @@ _SWITCHES = {
 }
 _OPTION6 = "option6:"
 _SIADDR = 255  # dnsmasq's pseudo option server-ip-address
-_SUBSCRIBER_ID = suboption_field(RELAY_AGENT, 6)  # RFC 3993
+_SUBSCRIBER_ID = suboption_field(c.OPT_RELAY_AGENT, 6)  # RFC 3993
 _EVERYWHERE = IPv4Network("0.0.0.0/0")
 
 
@@ -222,7 +215,7 @@ class Dnsmasq:
             cause = "a domain for IPv6 addresses is not imported; set the option domain-name in their subnet"
             self.model.note(location, name, cause, Severity.OPERATION)
             return
-        domain = option_rule(DOMAIN_NAME, name.rstrip(".").encode()).value or b""
+        domain = option_rule(c.OPT_DOMAIN_NAME, name.rstrip(".").encode()).value or b""
         if where and "/" not in where[0] and not is_address(where[0]):
             self._service.stated_domains.append((location, domain, where[0]))
             return
@@ -336,13 +329,13 @@ class Dnsmasq:
     def _vendor_class(self, location: Location, values: list[str]) -> None:
         """Read ``dhcp-vendorclass=set:TAG,[enterprise:NUMBER,]TEXT``."""
         if values[2:] and values[1].startswith("enterprise:"):  # DHCPv6 needs the field; DHCPv4 ignores it
-            self._set_tag(tag_of(values[0]), _contains(VENDOR_CLASS, _value(values[1:]).encode()))
+            self._set_tag(tag_of(values[0]), _contains(c.OPT_VENDOR_CLASS, _value(values[1:]).encode()))
         else:
-            self._service.tags.set(tag_of(values[0]), _contains(VENDOR_CLASS, _value(values).encode()))
+            self._service.tags.set(tag_of(values[0]), _contains(c.OPT_VENDOR_CLASS, _value(values).encode()))
             self._service6.tags.set(tag_of(values[0]), NEVER)
 
     def _user_class(self, location: Location, values: list[str]) -> None:
-        self._set_tag(tag_of(values[0]), _contains(USER_CLASS, _value(values).encode()))
+        self._set_tag(tag_of(values[0]), _contains(c.OPT_USER_CLASS, _value(values).encode()))
 
     def _agent(self, location: Location, values: list[str], field: str) -> None:
         """Read ``dhcp-circuitid=set:TAG,VALUE`` or ``dhcp-remoteid=set:TAG,VALUE``."""
@@ -379,7 +372,7 @@ class Dnsmasq:
         name = _value(values)
         test = Test.STARTS if name.endswith("*") else Test.EQUALS
         spellings = (name, name.lower(), name.upper(), name.capitalize())  # dnsmasq ignores case, ddhcp does not
-        self._set_tag(tag_of(values[0]), any_of(Atom(test, HOST_NAME, x.rstrip("*").encode()) for x in spellings))
+        self._set_tag(tag_of(values[0]), any_of(Atom(test, c.OPT_HOSTNAME, x.rstrip("*").encode()) for x in spellings))
 
     def _tag_if(self, location: Location, values: list[str]) -> None:
         """Read ``tag-if=set:NEW,tag:A,tag:!B``, which gives a tag to the clients that have other tags."""
@@ -526,7 +519,7 @@ def _apply_host_field(host: Host, value: str) -> bool:
     elif value == "ignore":
         host.scopes[0].append(Rule(DENY, True))
     elif (seconds := duration_s(value)) is not None:
-        host.scopes[0].append(Rule(LEASE_TIME, seconds))
+        host.scopes[0].append(Rule(c.OPT_LEASE_TIME, seconds))
     elif ":" in value:
         return False
     else:
@@ -567,14 +560,14 @@ def _suboption(space: str, code: int, data: bytes, *, is_forced: bool) -> list[R
     kind, _, name = space.partition(":")
     if kind != "vendor" and not name.isdecimal():
         raise ValueError(f"expected a number after {kind}:")
-    outer = {"vendor": VENDOR_SPECIFIC, "vi-encap": VENDOR_IDENTIFYING}.get(kind) or int(name)
+    outer = {"vendor": c.OPT_VENDOR_SPECIFIC, "vi-encap": c.OPT_VENDOR_IDENTIFYING_DATA}.get(kind) or int(name)
     if not isinstance(option_rule(outer, b"\0").value, bytes):
         raise ValueError(f"option {outer} has no sub-options")
     rules = [
         option_rule(code, data, kind if kind == "vendor" else space),
         *([Rule(AlwaysSend(outer), True)] if is_forced else []),
     ]
-    return restrict(rules, _contains(VENDOR_CLASS, name.encode())) if kind == "vendor" and name else rules
+    return restrict(rules, _contains(c.OPT_VENDOR_CLASS, name.encode())) if kind == "vendor" and name else rules
 
 
 def _value(values: list[str]) -> str:

@@ -16,12 +16,13 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, IPv6Interface, IPv6Network
 
 from ...core.ipv6.prefix import is_unique_local
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, Atom, Test
 from ..ipv6 import options, server_duid
 from ..ipv6.following import reserved_addresses, stand_in
 from ..ipv6.lifetimes import PREFERRED, Lifetimes
 from ..model import Host6, Pool6, Subnet6
-from ..options import ARCHITECTURE, hardware, is_address, parse_hex
+from ..options import hardware, is_address, parse_hex
 from ..report import Severity
 from ..rules import DENY, INFINITE_S, TIMES, UNSET, Parameters, Rule, combine
 from .config import Dnsmasq
@@ -222,7 +223,7 @@ class Odhcpd:
         rules = []
         for boot in sorted(self._of_kind("boot6"), key=lambda each: bool(each.get("arch"))):
             architecture = options.encode_field("uint16", boot.get("arch", "0"))
-            condition = Atom(Test.EQUALS, ARCHITECTURE, architecture) if boot.get("arch") else ALWAYS
+            condition = Atom(Test.EQUALS, c.OPT_CLIENT_ARCHITECTURE, architecture) if boot.get("arch") else ALWAYS
             rules.append(Rule(_BOOT_URL, boot.get("url").encode() or None, condition))
         return rules
 

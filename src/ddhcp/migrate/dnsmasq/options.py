@@ -10,7 +10,8 @@ import re
 from ipaddress import IPv4Address
 
 from ...dhcp import Kind
-from ..options import DOMAIN_SEARCH, REBINDING_TIME, RENEWAL_TIME, SIP_SERVERS, encode, is_address, kind_of, parse_hex
+from ...dhcp import constants as c
+from ..options import SIP_SERVERS, encode, is_address, kind_of, parse_hex
 from .syntax import Quoted, duration_s
 
 # The options that are text whatever their value looks like.
@@ -29,12 +30,12 @@ def value_of(code: int, values: list[str]) -> tuple[bytes, Kind]:
     """
     text = ",".join(values)
     is_text = code in _TEXTS or any(isinstance(value, Quoted) for value in values)
-    if code in (RENEWAL_TIME, REBINDING_TIME) and (seconds := duration_s(text)) is not None:
+    if code in (c.OPT_T1, c.OPT_T2) and (seconds := duration_s(text)) is not None:
         return seconds.to_bytes(4, "big"), Kind.U32
     if not is_text and (inferred := _by_syntax(code, values)) is not None:
         return inferred
-    if code in (DOMAIN_SEARCH, SIP_SERVERS):
-        return (b"\0" if code == SIP_SERVERS else b"") + encode(DOMAIN_SEARCH, values), Kind.BYTES
+    if code in (c.OPT_DOMAIN_SEARCH, SIP_SERVERS):
+        return (b"\0" if code == SIP_SERVERS else b"") + encode(c.OPT_DOMAIN_SEARCH, values), Kind.BYTES
     if kind_of(code) in (Kind.ADDRESS, Kind.ADDRESSES):
         raise ValueError("the option takes IPv4 addresses")
     return text.encode(), Kind.STRING

@@ -12,10 +12,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import IPv6Address
 
+from ...dhcp import constants as c
 from ..conditions import Atom, Condition, Test
 from ..ipv6 import options
 from ..ipv6.options import ADDRESSES, DOMAINS, NTP_SERVER, STRINGS, encode_field, with_length
-from ..options import ARCHITECTURE, USER_CLASS, parse_hex
+from ..options import parse_hex
 from ..rules import AlwaysSend, Rule
 from .options import value_of
 from .syntax import Quoted, duration_s
@@ -84,12 +85,12 @@ def match6(name: str, values: list[str]) -> Condition:
     code = options.code_of(name)
     text = ",".join(values)
     if code == options.USER_CLASS and not _HEX.fullmatch(text):
-        return Atom(Test.CONTAINS if text else Test.STARTS, USER_CLASS, text.encode())
+        return Atom(Test.CONTAINS if text else Test.STARTS, c.OPT_USER_CLASS, text.encode())
     if code != options.ARCHITECTURE:
         raise ValueError("ddhcp cannot test this DHCPv6 option; it is treated as false")
     if text.isdecimal():
-        return Atom(Test.EQUALS, ARCHITECTURE, encode_field("uint16", text))
-    return Atom(Test.STARTS, ARCHITECTURE, value_of(0, values)[0] if text else b"")
+        return Atom(Test.EQUALS, c.OPT_CLIENT_ARCHITECTURE, encode_field("uint16", text))
+    return Atom(Test.STARTS, c.OPT_CLIENT_ARCHITECTURE, value_of(0, values)[0] if text else b"")
 
 
 def _suboption(code: int, data: bytes) -> bytes:

@@ -13,21 +13,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, Atom, Condition, Test
 from ..host_network import HostNetwork
 from ..model import ImportModel, Pool, Subnet
-from ..options import (
-    BOOT_FILE_NAME,
-    BROADCAST_ADDRESS,
-    DNS_SERVERS,
-    DOMAIN_NAME,
-    LEASE_TIME,
-    REBINDING_TIME,
-    RENEWAL_TIME,
-    ROUTERS,
-    VENDOR_IDENTIFYING,
-    VENDOR_SPECIFIC,
-)  # fmt: skip
 from ..report import Location, Severity
 from ..rules import (
     BOOT_FILE,
@@ -193,17 +182,17 @@ class SubnetBuilder:
                     matches(each.requires, tags_before_range),
                 )
             )
-        own_roles = (ROUTERS, DNS_SERVERS) if service.has_dns else (ROUTERS,)
+        own_roles = (c.OPT_ROUTER, c.OPT_DNS) if service.has_dns else (c.OPT_ROUTER,)
         defaults = [Rule(code, OWN_ADDRESS.packed) for code in own_roles]
-        defaults.append(Rule(BROADCAST_ADDRESS, subnet.network[-1].packed))
+        defaults.append(Rule(c.OPT_BROADCAST, subnet.network[-1].packed))
         settings = [Tagged(subnet.location, [], defaults, has_own_address=True), *service.options]
         options = [self._with_own_address(each, network) for each in settings]
         # This machine's address counts as dnsmasq's only if, like dnsmasq, it answers DNS queries there.
-        subnet.default_next_server = self._own_address(network, DNS_SERVERS if service.has_dns else _NO_ROLE)
+        subnet.default_next_server = self._own_address(network, c.OPT_DNS if service.has_dns else _NO_ROLE)
         subnet.scopes = [
-            [Rule(LEASE_TIME, each.lease_s, pool) for each, pool in pools],
+            [Rule(c.OPT_LEASE_TIME, each.lease_s, pool) for each, pool in pools],
             [Rule(DEFAULT_DOMAIN, self._domain(each), pool) for each, pool in pools],
-            [Rule(DOMAIN_NAME, DEFAULT_DOMAIN)],  # a marker, which ``_derive`` replaces with the domain
+            [Rule(c.OPT_DOMAIN_NAME, DEFAULT_DOMAIN)],  # a marker, which ``_derive`` replaces with the domain
             select(options, tags_with_range),
             # An option that matches without the range's tags wins over an option that needs them.
             select([each for each in options if each.tags], tags_with_range, tags_before_range),
@@ -253,19 +242,21 @@ def _ranges_of_reserved(subnet: Subnet, address: IPv4Address) -> list[tuple[int,
 
 def _derive(parameters: Parameters) -> None:
     """Complete a client's parameters as dnsmasq does: lease times, boot file, domain, and packed sub-options."""
-    parameters[TIMES] = combine(
-        _times, *(parameters.pop(key, UNSET) for key in (LEASE_TIME, RENEWAL_TIME, REBINDING_TIME))
+    parameters[TIMES] = combine(_times, *(parameters.pop(key, UNSET) for key in (c.OPT_LEASE_TIME, c.OPT_T1, c.OPT_T2)))
+    parameters[BOOT_FILE] = first_set(parameters.get(BOOT_FILE, UNSET), parameters.get(c.OPT_BOOT_FILE, UNSET))
+    domains = parameters[c.OPT_DOMAIN_NAME], parameters.pop(DEFAULT_DOMAIN, UNSET)
+    parameters[c.OPT_DOMAIN_NAME] = combine(
+        lambda given, default: default if given is DEFAULT_DOMAIN else given, *domains
     )
-    parameters[BOOT_FILE] = first_set(parameters.get(BOOT_FILE, UNSET), parameters.get(BOOT_FILE_NAME, UNSET))
-    domains = parameters[DOMAIN_NAME], parameters.pop(DEFAULT_DOMAIN, UNSET)
-    parameters[DOMAIN_NAME] = combine(lambda given, default: default if given is DEFAULT_DOMAIN else given, *domains)
     for space in spaces_of(parameters):
         kind, _, number = space.partition(":")
         packed = encapsulate(parameters, space)
         if kind == "vi-encap":
-            parameters[VENDOR_IDENTIFYING] = add_vendor(parameters.get(VENDOR_IDENTIFYING, UNSET), int(number), packed)
+            parameters[c.OPT_VENDOR_IDENTIFYING_DATA] = add_vendor(
+                parameters.get(c.OPT_VENDOR_IDENTIFYING_DATA, UNSET), int(number), packed
+            )
         else:
-            code = int(number) if kind == "encap" else VENDOR_SPECIFIC
+            code = int(number) if kind == "encap" else c.OPT_VENDOR_SPECIFIC
             parameters[code] = combine(_append, parameters.get(code, UNSET), packed)
 
 

@@ -18,6 +18,7 @@ from fnmatch import fnmatchcase
 from ipaddress import IPv6Address, IPv6Interface, IPv6Network
 
 from ...core.ipv6.prefix import is_unique_local
+from ...dhcp import constants as c
 from ...dhcp6.options import option_text
 from ...settings.addresses6 import FOLLOWED
 from ..conditions import ALWAYS, Atom, Test, any_of, negate
@@ -26,7 +27,6 @@ from ..ipv6.following import reserved_addresses, stand_in
 from ..ipv6.lifetimes import Lifetimes
 from ..ipv6.options import DNS_SERVERS, DOMAIN_SEARCH, REFRESH_TIME, pack_spaces
 from ..model import Host, Host6, ImportModel, Pool6, Subnet6
-from ..options import LEASE_TIME
 from ..report import Location, Severity
 from ..rules import DENY, INFINITE_S, TIMES, UNSET, IncompleteAddresses, Key, Parameters, Rule, combine
 from .options6 import Addresses
@@ -348,7 +348,11 @@ def note_several_prefixes(model: ImportModel) -> None:
 def host6(host: Host, addresses: list[IPv6Address], subnets: list[Subnet6]) -> Host6:
     """Return the DHCPv6 side of a dhcp-host. An address such as [::5] applies in every /64."""
     complete = reserved_addresses(reversed(addresses), subnets)  # dnsmasq tries the last one first
-    rules = [replace(x, key=VALID) if x.key == LEASE_TIME else x for x in host.scopes[0] if x.key in (LEASE_TIME, DENY)]
+    rules = [
+        replace(x, key=VALID) if x.key == c.OPT_LEASE_TIME else x
+        for x in host.scopes[0]
+        if x.key in (c.OPT_LEASE_TIME, DENY)
+    ]
     return Host6(
         host.location, list(host.macs), duids=list(host.client_ids), called=list(host.called), hostname=host.hostname,
         scopes=[rules], tags=set(host.tags), declaration=host.declaration, label=host.label, addresses=complete,

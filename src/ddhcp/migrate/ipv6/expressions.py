@@ -15,12 +15,16 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
+from ...dhcp import constants as c
 from ..conditions import Atom, Condition, Test, substitute
 from ..expressions import Dialect, Value
-from ..options import ARCHITECTURE, USER_CLASS, VENDOR_CLASS
 from . import options
 
-_COUNTERPARTS = {"vendor-class-data": VENDOR_CLASS, "user-class-data": USER_CLASS, "architecture": ARCHITECTURE}
+_COUNTERPARTS = {
+    "vendor-class-data": c.OPT_VENDOR_CLASS,
+    "user-class-data": c.OPT_USER_CLASS,
+    "architecture": c.OPT_CLIENT_ARCHITECTURE,
+}
 # By DHCPv6 option: its counterpart, and the offset at which the counterpart's value begins.
 _OPTIONS = {
     options.VENDOR_CLASS: ("vendor-class-data", options.ENTERPRISE_BYTES + options.WIDTH),
@@ -64,9 +68,9 @@ class Dialect6(Dialect):
 
 def _in_user_class(atom: Atom) -> Condition:
     """Look for a text anywhere in the user classes, since a length precedes each of them."""
-    if atom.field == USER_CLASS and (atom.offset or atom.test is Test.ENDS):
+    if atom.field == c.OPT_USER_CLASS and (atom.offset or atom.test is Test.ENDS):
         raise ValueError(_UNSUPPORTED)
-    return replace(atom, test=Test.CONTAINS) if atom.field == USER_CLASS and atom.value else atom
+    return replace(atom, test=Test.CONTAINS) if atom.field == c.OPT_USER_CLASS and atom.value else atom
 
 
 def dialect6(code6: Callable[[str], int], member: Callable[[str], Condition], *, is_kea: bool) -> Dialect:

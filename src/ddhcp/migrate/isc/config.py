@@ -16,12 +16,13 @@ from functools import partial
 from ipaddress import IPv4Address, IPv4Network
 
 from ...core.policy import OWN_OPTIONS
+from ...dhcp import constants as c
 from ..conditions import NEVER, UNSUPPORTED, atoms
 from ..expressions import Dialect, Template
 from ..files import Files
 from ..host_network import HostNetwork
 from ..model import Host, ImportModel, Subnet, SubnetIndex
-from ..options import CLIENT_ID, HOST_NAME, PARAMETER_LIST, SERVER_ID, SUBNET_MASK, is_address, is_true
+from ..options import is_address, is_true
 from ..report import Location, Severity
 from ..rules import (
     BOOT_FILE,
@@ -100,18 +101,18 @@ class Isc4(Reader):
         """Read ``option NAME VALUE`` or ``option NAME = EXPRESSION``."""
         code = self._options.code(name)
         is_computed = statement.words[2] == "="
-        if code == PARAMETER_LIST and not space:
+        if code == c.OPT_PARAMETER_LIST and not space:
             self._parameter_list(statement)
-        elif code == SERVER_ID and not space:
+        elif code == c.OPT_SERVER_ID and not space:
             self._server_identifier(statement)
-        elif code == HOST_NAME and not space and statement.text(2) == "= host-decl-name":
+        elif code == c.OPT_HOSTNAME and not space and statement.text(2) == "= host-decl-name":
             self._set(scopes.NAME_HOSTS, True)
         else:
             resolve = partial(self._resolve, statement)
             data = self._computed(statement, 3) if is_computed else self._options.value(name, statement, resolve)
             if isinstance(data, Computed):
                 self._set(self._key_of_option(name), data)
-            elif code == CLIENT_ID and not space:
+            elif code == c.OPT_CLIENT_ID and not space:
                 self._inside(HostScope).host.client_ids.append(data)
             else:
                 self._scope.rules.append(replace(self._options.rule(name, data), condition=self._condition))
@@ -136,7 +137,7 @@ class Isc4(Reader):
 
     def _key_of_option(self, name: str) -> Key:
         key = self._options.rule(name, b"").key
-        if key in (*OWN_OPTIONS, SUBNET_MASK, CLIENT_ID):
+        if key in (*OWN_OPTIONS, c.OPT_SUBNET_MASK, c.OPT_CLIENT_ID):
             raise ValueError("ddhcp cannot compute this option, or a value from it")
         return key
 
@@ -283,7 +284,7 @@ class Isc4(Reader):
         model.derive = self._derive
         model.ddns.enabled_at = self._ddns_at or model.ddns.enabled_at
         model.subnets += self._subnets
-        if self._referred & {DECLARED_NAME, HOST_NAME}:  # some computed value needs each host's name
+        if self._referred & {DECLARED_NAME, c.OPT_HOSTNAME}:  # some computed value needs each host's name
             for host in self._hosts:
                 host.rules += (Rule(DECLARED_NAME, host.name.encode()), *host.name_rules(RESERVED_NAME))
         model.hosts += (host for scope in self._hosts for host in scope.reservations())

@@ -21,22 +21,9 @@ from itertools import cycle
 from typing import NamedTuple
 
 from ...dhcp import BY_ENTERPRISE, Kind
+from ...dhcp import constants as c
 from ..conditions import suboption_field
-from ..options import (
-    DOMAIN_SEARCH,
-    MAX_BYTES,
-    RAW,
-    RELAY_AGENT,
-    VENDOR_CLASS,
-    VENDOR_IDENTIFYING,
-    VENDOR_SPECIFIC,
-    code_of,
-    encode,
-    encode_typed,
-    kind_of,
-    option_rule,
-    parse_hex,
-)
+from ..options import MAX_BYTES, RAW, code_of, encode, encode_typed, kind_of, option_rule, parse_hex
 from ..rules import UNSET, Parameters, Rule, Suboption, combine, encapsulate, first_set, spaces_of
 from .syntax import Quoted, Statement
 
@@ -44,7 +31,7 @@ VENDOR_SPACE = "vendor-option-space"
 SITE_SPACE = "site-option-space"
 # The types of standard options in dhcpd's words: by ddhcp's type, and for some options by code.
 _TYPES = {Kind.ADDRESS: "ip-address", Kind.ADDRESSES: "array of ip-address", Kind.STRING: "text"}
-_SPECIAL_TYPES = {VENDOR_CLASS: "string", 78: "boolean, array of ip-address", 79: "boolean, text"}
+_SPECIAL_TYPES = {c.OPT_VENDOR_CLASS: "string", 78: "boolean, array of ip-address", 79: "boolean, text"}
 _AGENT_CODES = {"agent-id": 3, "docsis-device-class": 4, "link-selection": 5, "subscriber-id": 6, "relay-port": 19}
 _WIDTH = re.compile(r"(code|length) width (\S+)")
 _UNFINISHED_HEX = re.compile(r"(?:[0-9a-fA-F]{1,2}:)+")  # it continues on the next line
@@ -70,7 +57,7 @@ class Options:
         self._defined: dict[str, tuple[int, str]] = {"v4-captive-portal": (160, "text")}  # code and type, by name
         self._defined |= {f"agent.{name}": (code, "string") for name, code in _AGENT_CODES.items()}
         # The option that encapsulates each space.
-        self._containers: dict[str, int | Suboption] = {"vendor": VENDOR_IDENTIFYING, "vendor-class": 124}
+        self._containers: dict[str, int | Suboption] = {"vendor": c.OPT_VENDOR_IDENTIFYING_DATA, "vendor-class": 124}
         self._spaces = dict.fromkeys(self._containers, _BY_ENTERPRISE)
 
     def declare(self, statement: Statement) -> None:
@@ -127,7 +114,7 @@ class Options:
         if not space:
             return codes[0]
         if space == "agent":
-            return suboption_field(RELAY_AGENT, *codes)
+            return suboption_field(c.OPT_RELAY_AGENT, *codes)
         for each in self._enclosing_spaces(space):
             container = self._containers.get(each)
             # ddhcp can look inside an option only if codes and lengths have their usual sizes.
@@ -154,7 +141,7 @@ class Options:
         if not kind:  # a standard option that dhcpd and ddhcp write alike
             return encode(code, statement.values(2))
         if kind.startswith("domain-list"):
-            return encode(DOMAIN_SEARCH, statement.values(2))
+            return encode(c.OPT_DOMAIN_SEARCH, statement.values(2))
         data = b""
         for field, word in typed_words(kind, statement):
             if field == "ip-address":
@@ -179,7 +166,7 @@ class Options:
         site = parameters.pop(SITE_SPACE, UNSET)
         for space in spaces_of(parameters):
             chosen = combine(partial(_if_selected, space), vendor, encapsulate(parameters, space, *self.space(space)))
-            parameters[VENDOR_SPECIFIC] = first_set(parameters.get(VENDOR_SPECIFIC, UNSET), chosen)
+            parameters[c.OPT_VENDOR_SPECIFIC] = first_set(parameters.get(c.OPT_VENDOR_SPECIFIC, UNSET), chosen)
         for key in list(parameters):
             if isinstance(key, Suboption) and key.code in _SITE_CODES:
                 chosen = combine(partial(_if_selected, key.space), site, parameters[key])

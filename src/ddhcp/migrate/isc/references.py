@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 
-from ..options import HOST_NAME
+from ...dhcp import constants as c
 from ..rules import UNSET, Decisions, Key, Parameters, combine, first_set
 
 VARIABLE = "variable "  # begins the keys of parameters that exist only to be referred to
@@ -57,6 +57,6 @@ def _resolved(parameters: Parameters, key: Key, depth: int) -> Decisions:
     def referred(other: Key) -> Decisions:
         found = _resolved(parameters, other, depth - 1)
         # For option 12, the name from the client's host declaration takes precedence.
-        return first_set(parameters.get(RESERVED_NAME, UNSET), found) if other == HOST_NAME else found
+        return first_set(parameters.get(RESERVED_NAME, UNSET), found) if other == c.OPT_HOSTNAME else found
 
     return combine(compute, decisions, *map(referred, keys))

@@ -15,10 +15,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, KNOWN, NEVER, Atom, Condition, Test, all_of, any_of, negate
 from ..expressions import Value
 from ..model import Host, Pool, Range, Subnet
-from ..options import DOMAIN_NAME, HOST_NAME, LEASE_TIME, REBINDING_TIME, RENEWAL_TIME
 from ..report import Location
 from ..rules import (
     DENY,
@@ -119,14 +119,14 @@ class HostScope(Scope):
         """Return rules that set the parameter ``key`` to this declaration's host name."""
         if self._is_named_by_declaration():
             return [Rule(key, self.name.encode())]
-        options = [rule for rule in self.rules if rule.key == HOST_NAME and isinstance(rule.value, bytes)]
+        options = [rule for rule in self.rules if rule.key == c.OPT_HOSTNAME and isinstance(rule.value, bytes)]
         return [replace(rule, key=key) for rule in options]
 
     def _is_named_by_declaration(self) -> bool:
         """Return whether use-host-decl-names is on here, and no ``option host-name`` overrides it."""
         rules = self.rules_not_in([])
         naming = [rule.value for rule in rules if rule.key == NAME_HOSTS]
-        return bool(naming and naming[-1]) and not any(rule.key == HOST_NAME for rule in rules)
+        return bool(naming and naming[-1]) and not any(rule.key == c.OPT_HOSTNAME for rule in rules)
 
 
 def link_of(scope: Scope) -> tuple[str, str]:
@@ -171,13 +171,13 @@ def fill_subnet(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: d
 
 def derive(parameters: Parameters) -> None:
     """Compute lease times, admission and the DDNS domain from dhcpd's parameters."""
-    parameters.pop(LEASE_TIME, None)  # dhcpd overwrites option 51
+    parameters.pop(c.OPT_LEASE_TIME, None)  # dhcpd overwrites option 51
     parameters.pop(NAME_HOSTS, None)  # already applied to the hosts
-    times = [parameters.pop(key, UNSET) for key in (*LEASE_TIMES, RENEWAL_TIME, REBINDING_TIME)]
+    times = [parameters.pop(key, UNSET) for key in (*LEASE_TIMES, c.OPT_T1, c.OPT_T2)]
     parameters[TIMES] = combine(_times, *times)
     unknown_clients = all_of(when_true(parameters.pop(DENY_UNKNOWN, UNSET)), negate(KNOWN))
     parameters[DENY] = (*parameters.get(DENY, UNSET), (unknown_clients, True))
-    domain = first_set(parameters.get(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
+    domain = first_set(parameters.get(DNS_DOMAIN, UNSET), parameters.get(c.OPT_DOMAIN_NAME, UNSET))
     updates = parameters.pop(DDNS_UPDATES, UNSET)
     parameters[DNS_DOMAIN] = combine(lambda name, is_on: None if is_on is False else name, domain, updates)
 

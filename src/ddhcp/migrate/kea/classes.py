@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, KNOWN, NEVER, UNSUPPORTED, Atom, Condition, Test, all_of, any_of, atoms, negate
 from ..expressions import Dialect
 from ..model import ImportModel
-from ..options import VENDOR_CLASS
 from ..report import Severity
 from ..rules import Rule
 from .syntax import Node
@@ -125,4 +125,4 @@ class ClientClasses:
 def _implicit_member(name: str) -> Condition:
     """Return the match condition of a Kea class without a test: VENDOR_CLASS_*, or one listed by a reservation."""
     vendor = name.removeprefix(_VENDOR_PREFIX)
-    return Atom(Test.EQUALS, VENDOR_CLASS, vendor.encode()) if vendor not in (name, "") else Atom(Test.TAG, name)
+    return Atom(Test.EQUALS, c.OPT_VENDOR_CLASS, vendor.encode()) if vendor not in (name, "") else Atom(Test.TAG, name)

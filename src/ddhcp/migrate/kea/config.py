@@ -13,10 +13,10 @@ from __future__ import annotations
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS, Atom, Condition, Test
 from ..expressions import Dialect
 from ..model import Host, ImportModel, Pool, Range, Subnet
-from ..options import LEASE_TIME, REBINDING_TIME, RENEWAL_TIME
 from ..report import Severity
 from ..rules import (
     BOOT_FILE,
@@ -208,8 +208,8 @@ def _pools_of_reserved(subnet: Subnet, address: IPv4Address) -> list[tuple[int, 
 def _derive(parameters: Parameters) -> None:
     """Complete a client's parameters as Kea does: vendor options, never-send, T1 and T2."""
     options.derive(parameters)
-    parameters.pop(LEASE_TIME, None)
-    keys = (TIMES, *TIMERS, RENEWAL_TIME, REBINDING_TIME)
+    parameters.pop(c.OPT_LEASE_TIME, None)
+    keys = (TIMES, *TIMERS, c.OPT_T1, c.OPT_T2)
     parameters[TIMES] = combine(_times, *(parameters.pop(key, UNSET) for key in keys))
 
 

@@ -11,14 +11,12 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field, replace
 
+from ...dhcp import constants as c
 from ..conditions import ALWAYS
 from ..ipv6.options import Format, fields
 from ..options import (
     LISTS,
     RAW,
-    SUBNET_MASK,
-    VENDOR_IDENTIFYING,
-    VENDOR_SPECIFIC,
     code_of,
     encode,
     encode_typed,
@@ -57,7 +55,7 @@ class _Container:
 # They are from std_option_defs.h and docsis3_option_defs.h.
 _CABLE_TFTP = _Definition(2, Format(("ipv4-address",), is_array=True))
 _BUILT_IN: dict[tuple[str, str | int], _Definition] = {
-    (_TOP, VENDOR_SPECIFIC): _Definition(VENDOR_SPECIFIC, Format(("binary",)), encapsulates=_VENDOR_SPACE),
+    (_TOP, c.OPT_VENDOR_SPECIFIC): _Definition(c.OPT_VENDOR_SPECIFIC, Format(("binary",)), encapsulates=_VENDOR_SPACE),
     (_TOP, 78): _Definition(78, Format(("boolean", "ipv4-address"), is_array=True)),
     (_TOP, 79): _Definition(79, Format(("boolean", "string"))),
     (_TOP, 94): _Definition(94, Format(("uint8", "uint8", "uint8"))),
@@ -102,8 +100,8 @@ class Options:
         forced = [Rule(AlwaysSend(code), True)] if node.get("always-send", bool) and is_top else []
         if node.get("never-send", bool):
             return [Rule(Suboption(SUPPRESSED, code), True) if is_top else option_rule(code, None, space)]
-        names_only_enterprise = code == VENDOR_IDENTIFYING and is_csv and text.isdecimal()
-        if is_top and (code == SUBNET_MASK or names_only_enterprise):
+        names_only_enterprise = code == c.OPT_VENDOR_IDENTIFYING_DATA and is_csv and text.isdecimal()
+        if is_top and (code == c.OPT_SUBNET_MASK or names_only_enterprise):
             return forced  # Kea always sends the subnet's own mask; the enterprise is also in the name of its space
         definition = self.definitions.get((space, code))
         data = _encode_data(text, code, definition, is_csv=is_csv, is_top=is_top)
@@ -169,8 +167,10 @@ def derive(parameters: Parameters) -> None:
     """Build option 125 and apply Kea's never-send."""
     for space in spaces_of(parameters):
         if vendor := _ENTERPRISE.fullmatch(space):
-            existing = parameters.get(VENDOR_IDENTIFYING, UNSET)
-            parameters[VENDOR_IDENTIFYING] = add_vendor(existing, int(vendor[1]), encapsulate(parameters, space))
+            existing = parameters.get(c.OPT_VENDOR_IDENTIFYING_DATA, UNSET)
+            parameters[c.OPT_VENDOR_IDENTIFYING_DATA] = add_vendor(
+                existing, int(vendor[1]), encapsulate(parameters, space)
+            )
     withhold(parameters)
 
 
