@@ -91,8 +91,8 @@ def test_a_lease_import_uses_the_existing_configuration(capsys: pytest.CaptureFi
 def test_leases_go_to_the_store_of_the_systemd_instance(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(command, "SERVICE_DIRECTORY", tmp_path)
-    monkeypatch.setattr(command, "SERVICE_STORES", tmp_path / "stores")
+    monkeypatch.setattr(command, "SERVICE_CONFIGURATIONS", tmp_path)
+    monkeypatch.setattr(command, "service_store", lambda name: tmp_path / "stores" / name / "leases.sqlite")
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("dnsmasq.leases").write_text(leases((600, "02:00:5e:00:00:01", "192.168.1.50")))
     assert command.main(["-o", "lan.toml", "dnsmasq.conf", "dnsmasq.leases"]) == 0
@@ -100,7 +100,7 @@ def test_leases_go_to_the_store_of_the_systemd_instance(
 
 
 def test_the_directory_of_the_service_is_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(command, "SERVICE_DIRECTORY", tmp_path / "ddhcp")
+    monkeypatch.setattr(command, "SERVICE_CONFIGURATIONS", tmp_path / "ddhcp")
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     assert run("-o", "ddhcp/lan.toml", "dnsmasq.conf") == 0
     assert run("-o", "mistyped/lan.toml", "dnsmasq.conf") == 2

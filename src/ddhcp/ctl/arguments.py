@@ -13,7 +13,7 @@ from typing import NoReturn
 from ..console.word_order import AnyOrderParser
 from ..control_protocol import node_table
 from ..control_protocol.client_search import COLUMNS
-from . import alert_commands, client_commands, commands, refused_devices
+from . import client_commands, commands
 from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_commands
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
 from .time_spans import parse_span
@@ -69,13 +69,13 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "  ddhcpctl check\n  ddhcpctl check --json | jq .findings\n"
         "The servers ask each other as clients would, and test the clients' DNS servers.\n"
         "No lease is taken. The exit status is 1 if there are findings.",
-    ).set_defaults(exit_status=lambda reply: int(bool(reply["findings"])))  # fmt: skip
+    ).set_defaults(exit_status=lambda reply: bool(reply["findings"]))  # fmt: skip
     add(
         "test-alert",
-        alert_commands.send_test,
+        commands.test_alert,
         "send a test message to the URLs for alerts",
         "  ddhcp init --notify URL\n  ddhcpctl test-alert\nThe exit status is 1 if a message was not delivered.",
-    ).set_defaults(exit_status=alert_commands.exit_status)
+    ).set_defaults(exit_status=lambda reply: any(each["error"] for each in reply["destinations"]))
     blocks = add(
         "blocks", commands.blocks, "show block ownership as a map and a table",
         "  ddhcpctl blocks               the map, then the blocks in use\n"
@@ -117,7 +117,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     _add_limit(leases)
     add(
         "refused",
-        refused_devices.refused,
+        commands.refused,
         "list the devices that asked and got no address",
         "  ddhcpctl refused\n  ddhcpctl reserve 02:00:5e:10:00:01 10.0.0.50\n"
         "The list has what this server heard in the last hour.",

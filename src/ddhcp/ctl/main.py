@@ -11,6 +11,7 @@ import argparse
 import json
 import sys
 from collections.abc import Sequence
+from itertools import chain
 
 from ddhcp import __version__
 
@@ -188,25 +189,18 @@ def _run_action(options: argparse.Namespace) -> int:
     request, parser = build_request(options)
     path = find_socket(options.socket)
     chunks = ask(path, request)
-    is_verbatim = not options.json and parser is not _parse_json  # --status always prints JSON
-    if is_verbatim:
-        answered = False
-        for chunk in chunks:
-            answered = True
-            sys.stdout.buffer.write(chunk)
-        sys.stdout.flush()
-        if parser is not None and not answered:
-            raise CtlError(f"the daemon at {path} closed the connection without an answer")
-        return 0
-    answer = collect(chunks)
-    if parser is None:
-        data: dict[str, object] = {"ok": True}
-    elif not answer and parser is _parse_json:
+    first = next(chunks, b"")
+    if not first and parser is _parse_json:
         raise Daemon(path).why_unanswered("status")
-    elif not answer:
+    if not first and parser is not None:
         raise CtlError(f"the daemon at {path} closed the connection without an answer")
-    else:
-        data = dict(parser(answer.decode(errors="replace")))
+    chunks = chain([first], chunks)
+    if not options.json and parser is not _parse_json:  # --status always prints JSON
+        sys.stdout.buffer.writelines(chunks)
+        sys.stdout.flush()
+        return 0
+    answer = collect(chunks).decode(errors="replace")
+    data = {"ok": True} if parser is None else parser(answer)
     print(json.dumps(data, indent=2), flush=True)
     return 0
 

@@ -26,6 +26,7 @@ from ..daemon.cli import default_store_path
 from ..daemon.core_config import node_config, pool_network
 from ..settings import Settings, load, parse, schema
 from ..settings.families import networks4, networks6
+from ..store.location import SERVICE_CONFIGURATIONS, service_store
 from ..system.durable_files import make_directory
 from .capture.comparison import compare
 from .capture.formats import is_capture
@@ -40,9 +41,6 @@ from .reader_dispatch import read_all
 from .result import Result
 from .writer import Output, Overrides, write
 
-# The directories of the systemd unit ddhcp@NAME.
-SERVICE_DIRECTORY = Path("/etc/ddhcp")
-SERVICE_STORES = Path("/var/lib/ddhcp")
 _EXAMPLES = """\
 examples:
   ddhcp-import /etc/dnsmasq.conf /var/lib/misc/dnsmasq.leases
@@ -181,7 +179,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
     report_leases6(model, config, time.time())
     if lease_count and not given.dry_run and result.comparison is None:  # during a comparison the old server still runs
         result.store = _store_path(settings, config, given.output, _absolute_path(given.store))
-        result.is_service_store = result.store == _service_store(given.output)
+        result.is_service_store = result.store == service_store(given.output.stem)
         with progress.waiting(f"writing {lease_count} leases"):
             result.counts = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, result.store)
     print(json.dumps(result.document()) if given.json else "\n".join(result.lines()))
@@ -237,8 +235,8 @@ def _key_path(given: argparse.Namespace) -> Path:
 
 def _save(given: argparse.Namespace, generated: Output) -> None:
     """Write the configuration and its TSIG key."""
-    if given.output.absolute().parent == SERVICE_DIRECTORY:  # pip and pipx do not create it
-        make_directory(SERVICE_DIRECTORY)
+    if given.output.absolute().parent == SERVICE_CONFIGURATIONS:  # pip and pipx do not create it
+        make_directory(SERVICE_CONFIGURATIONS)
     try:
         with given.output.open("w" if given.force else "x", encoding="utf-8") as file:
             file.write(generated.configuration)
@@ -267,13 +265,9 @@ def _store_path(settings: Settings, config: NodeConfig, output: Path, wanted: st
         raise ImportFailed('importing leases needs a lease store; remove store.path = "memory"')
     if path:
         return Path(path)
-    if output.absolute().parent == SERVICE_DIRECTORY:
-        return _service_store(output)
+    if output.absolute().parent == SERVICE_CONFIGURATIONS:
+        return service_store(output.stem)
     return default_store_path(settings[schema.SERVER_INTERFACE], config.pool)
-
-
-def _service_store(output: Path) -> Path:
-    return SERVICE_STORES / output.stem / "leases.sqlite"
 
 
 if __name__ == "__main__":

@@ -329,9 +329,7 @@ def _profile(entry: Entry) -> core.Profile:
     if entry.values.keys().isdisjoint(_PROFILE_KEYS):
         return _EMPTY_PROFILE
     lease_s = entry.get(dhcp.LEASE_TIME) if entry.has(dhcp.LEASE_TIME) else None
-    return _make_profile(
-        lambda setting: entry.get(setting), lease_s, entry.get(dhcp.OWN_OPTIONS), entry.get(dhcp.OWN_OPTIONS6)
-    )
+    return _make_profile(entry, lease_s, entry.get(dhcp.OWN_OPTIONS), entry.get(dhcp.OWN_OPTIONS6))
 
 
 def _global_profile(settings: Settings) -> core.Profile:
@@ -339,18 +337,14 @@ def _global_profile(settings: Settings) -> core.Profile:
 
     The core gets the global lease time and DHCPv4 options apart from the policy, so they are only validated here.
     """
-    by_name = {setting.name: setting for setting in dhcp.SETTINGS if setting.table == "dhcp"}
-
-    def get(setting: Setting[object]) -> object:
-        return settings[by_name[setting.name]]
-
+    entry = Entry({setting.name: settings[setting] for setting in dhcp.SETTINGS if setting.table == "dhcp"}, ())
     options = dict(settings[dhcp.GLOBAL_OPTIONS])
     options.pop(OPT_SERVER_ID, None)  # the server identifier is valid only globally
-    _make_profile(get, lease_s=settings[dhcp.GLOBAL_LEASE_TIME], options=options, given6={})  # raises ConfigError
+    _make_profile(entry, lease_s=settings[dhcp.GLOBAL_LEASE_TIME], options=options, given6={})  # raises ConfigError
     if not has_dhcp6(settings):
-        return _make_profile(get, lease_s=None, options={}, given6={})
+        return _make_profile(entry, lease_s=None, options={}, given6={})
     implied = _default_search_list(settings, names.global_options(settings)) | options6.implied_by(options)
-    return _make_profile(get, lease_s=None, options={}, given6=implied | dict(settings[dhcp.GLOBAL_OPTIONS6]))
+    return _make_profile(entry, lease_s=None, options={}, given6=implied | dict(settings[dhcp.GLOBAL_OPTIONS6]))
 
 
 def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> dict[int, bytes]:
@@ -365,16 +359,12 @@ def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> di
 
 
 def _make_profile(
-    get: Callable[..., object], lease_s: int | None, options: Mapping[int, bytes], given6: Mapping[int, bytes]
+    entry: Entry, lease_s: int | None, options: Mapping[int, bytes], given6: Mapping[int, bytes]
 ) -> core.Profile:
-    """Build a profile. ``get`` returns a setting's value at this level. ``given6``: the explicit DHCPv6 options."""
-
-    def of(setting: Setting[T]) -> T:
-        return get(setting)  # type: ignore[return-value]
-
-    next_server = of(dhcp.NEXT_SERVER)
-    broadcast = of(dhcp.BROADCAST)
-    boot_url = of(dhcp.BOOT_URL)
+    """Build a profile. ``entry`` has the settings of this level. ``given6``: the explicit DHCPv6 options."""
+    next_server = entry.get(dhcp.NEXT_SERVER)
+    broadcast = entry.get(dhcp.BROADCAST)
+    boot_url = entry.get(dhcp.BOOT_URL)
     if options or boot_url is not None:
         booting = {options6.BOOT_URL: boot_url.encode()} if boot_url is not None else {}
         # Explicit options win. If the result is empty, the shared empty mapping is kept, which saves memory.
@@ -382,19 +372,19 @@ def _make_profile(
     return core.Profile(
         options=ipv4_part(options),
         options6=given6,
-        forced6=frozenset(of(dhcp.FORCED6)),
-        forced=frozenset(of(dhcp.FORCED)),
+        forced6=frozenset(entry.get(dhcp.FORCED6)),
+        forced=frozenset(entry.get(dhcp.FORCED)),
         lease_time_s=lease_s,
-        min_lease_s=of(dhcp.MIN_LEASE_TIME),
-        max_lease_s=of(dhcp.MAX_LEASE_TIME),
-        renewal_time_s=of(dhcp.RENEWAL_TIME),
-        rebinding_time_s=of(dhcp.REBINDING_TIME),
+        min_lease_s=entry.get(dhcp.MIN_LEASE_TIME),
+        max_lease_s=entry.get(dhcp.MAX_LEASE_TIME),
+        renewal_time_s=entry.get(dhcp.RENEWAL_TIME),
+        rebinding_time_s=entry.get(dhcp.REBINDING_TIME),
         next_server=int(next_server) if next_server is not None else None,
-        boot_file=_bytes(of(dhcp.BOOT_FILE)),
-        server_name=_bytes(of(dhcp.SERVER_NAME)),
+        boot_file=_bytes(entry.get(dhcp.BOOT_FILE)),
+        server_name=_bytes(entry.get(dhcp.SERVER_NAME)),
         broadcast=core.Broadcast(broadcast) if broadcast is not None else None,
-        v6only_wait_s=of(dhcp.V6ONLY_WAIT),
-        preferred_lifetime_s=of(dhcp.PREFERRED_LIFETIME),
+        v6only_wait_s=entry.get(dhcp.V6ONLY_WAIT),
+        preferred_lifetime_s=entry.get(dhcp.PREFERRED_LIFETIME),
     )
 
 

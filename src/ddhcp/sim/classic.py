@@ -49,10 +49,8 @@ from ..swarm import (
     read_address,
     write_address,
 )
-from .engine import Engine, Timer
+from .engine import Timer
 from .machine import Host, Realm
-from .network import Network
-from .observer import Observer
 from .setup import Setup
 
 # The states of a block: unowned, inquired by a peer, owned by a peer, inquired by this node, and owned by this node.
@@ -118,22 +116,19 @@ class ClassicHost(Host):
     def __init__(
         self,
         number: int,
-        engine: Engine,
-        network: Network,
-        observer: Observer,
         realm: Realm,
         setup: Setup,
         *,
         node_id: bytes | None = None,
         order: AddressOrder = AddressOrder.LITTLE,
     ) -> None:
-        super().__init__(number, engine, network, observer, realm, setup)
+        super().__init__(number, realm, setup)
         self.node_id = self.mac + b"\0\0" if node_id is None else node_id
         self._order = order
         pool = setup.pool
         self._pool = pool
         self._codec = SwarmCodec(self.node_id, pool.prefix, pool.prefix_len, pool.block_size)
-        self._timer = Timer(engine, self._on_timer)
+        self._timer = Timer(self.engine, self._on_timer)
         self._memory = _Memory(random.Random(0))
         self._unleasable = {pool.prefix, pool.prefix + 1, pool.broadcast}
         self._blocks_of_unleasable = [pool.index_of(Address(address)) for address in self._unleasable]

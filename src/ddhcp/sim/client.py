@@ -29,7 +29,7 @@ PRETENCE_S = 20.0  # what is left of a lease from another network
 _CLIENT_ID_PREFIXES = {1: b"\x01", 255: b"\xff\0\0\0\x01\0\x03\0\x01"}
 
 
-class World(Protocol):
+class ClientWorld(Protocol):
     """The client's interface to the simulation. ``gone`` holds the nodes that have failed permanently."""
 
     engine: Engine
@@ -96,7 +96,7 @@ class Client(LeaseClient[Answer]):
     is None while the client is not waiting.
     """
 
-    def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour) -> None:
+    def __init__(self, world: ClientWorld, number: int, rng: random.Random, behaviour: Behaviour) -> None:
         self.number = number
         super().__init__(client_chaddr(number), rng)
         self.world = world

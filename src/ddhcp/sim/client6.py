@@ -17,7 +17,7 @@ from ..dhcp6 import constants as c6
 from ..dhcp_client import ClientState
 from ..primitives.identifiers import Address
 from .addresses import as_prefix, as_text, is_delegated, leasable
-from .client import Answer, Client, World
+from .client import Answer, Client, ClientWorld
 from .client_behaviour import Behaviour
 from .dhcp6_replies import IAID, OPT_ORIGINAL, grants, restated
 from .machine import Host
@@ -44,7 +44,9 @@ class Client6(Client):
     ``server_id`` is the IPv4 address that the granting server has, or would have.
     """
 
-    def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour, segment: Segment) -> None:
+    def __init__(
+        self, world: ClientWorld, number: int, rng: random.Random, behaviour: Behaviour, segment: Segment
+    ) -> None:
         super().__init__(world, number, rng, behaviour)
         self._segment = segment
         self.is_router = segment.has_prefixes

@@ -36,7 +36,11 @@ def address_of(number: int, generation: int = 0) -> bytes:
 
 
 class Realm(Protocol):
-    """A simulated host's interface to its client networks."""
+    """A simulated host's interface to its surroundings, and to its client networks in particular."""
+
+    engine: Engine
+    network: Network
+    observer: Observer
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
         """Deliver a DHCP reply to its client."""
@@ -64,13 +68,11 @@ class Host:
 
     is_classic = False
 
-    def __init__(
-        self, number: int, engine: Engine, network: Network, observer: Observer, realm: Realm, setup: Setup
-    ) -> None:
+    def __init__(self, number: int, realm: Realm, setup: Setup) -> None:
         self.number = number
-        self.engine = engine
-        self.network = network
-        self.observer = observer
+        self.engine = realm.engine
+        self.network = realm.network
+        self.observer = realm.observer
         self.realm = realm
         self.setup = setup
         self.mac = mac_of(number)

@@ -13,7 +13,7 @@ from dataclasses import replace
 from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp_client import ClientState
-from .client import Answer, Client, World
+from .client import Answer, Client, ClientWorld
 from .client_behaviour import Behaviour, Oddities
 from .machine import Host
 from .phone_models import PhoneModel
@@ -31,7 +31,9 @@ DUE_SOON_S = 30.0  # a phone that wakes renews at once if T1 is nearer
 class Phone(Client):
     """A phone on the client network of ``host``. While it has given up on the network, its state is OFF."""
 
-    def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour, model: PhoneModel) -> None:
+    def __init__(
+        self, world: ClientWorld, number: int, rng: random.Random, behaviour: Behaviour, model: PhoneModel
+    ) -> None:
         behaviour = replace(behaviour, requests_old_address=False, sends_two_discovers=False, counts_from_request=False)
         super().__init__(world, number, rng, behaviour)
         self.model = model
