@@ -26,6 +26,7 @@ def row(address: str, name: str | None, node: str = "roof", heard_s: int | None 
     } | more  # fmt: skip
 
 
+NO_HOSTS = {"hosts": [], "shared": [], "denied": [], "next": None}
 ROWS = [row("10.0.0.9", "phone"), row("10.0.0.10", None, "cellar", None), row("10.0.0.2", "Printer", "roof", 1)]
 
 
@@ -85,7 +86,7 @@ def test_reserve_defaults_to_the_current_address(run: Run, daemon: Daemon) -> No
     leases = {"leases": ROWS[:1], "next": None, "nodes": {"asked": 2, "waiting": 0, "missing": []}}
     daemon.answer = answering(
         asked,
-        reservations={"hosts": [], "shared": []},
+        reservations=NO_HOSTS,
         leases=leases,
         reserve_host={"shared": []},
         refused={"refused": []},
@@ -104,7 +105,10 @@ def test_reserve_takes_the_latest_of_several_leases(run: Run, daemon: Daemon) ->
     ]
     leases = {"leases": rows, "next": None, "nodes": {"asked": 2, "waiting": 0, "missing": []}}
     daemon.answer = answering(
-        asked, reservations={"hosts": [], "shared": []}, leases=leases, reserve_host={"shared": []}
+        asked,
+        reservations=NO_HOSTS,
+        leases=leases,
+        reserve_host={"shared": []},
     )
     assert run("reserve", "pc")[0] == 0
     assert asked[-1]["address"] == "10.0.0.115"

@@ -74,6 +74,7 @@ ANSWERS: dict[str, Any] = {
         "shared": [],
         "held": [],
         "held6": [],
+        "next": None,
     },
     "reserve": {"held": ["10.0.0.5"]},
     "unreserve": {"held": []},

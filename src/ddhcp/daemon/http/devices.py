@@ -104,7 +104,7 @@ async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, 
     The result has three lists: "hosts", the reservations in force; "shared", the reservations of plain MAC addresses
     in the shared configuration; and "denied". It also has the "labels".
     """
-    rows = await _reservation_pages(queries, about, quick=quick)
+    rows: Object = {**await queries.reservations(about, labels=True, quick=quick)}
     if not about:
         return rows
     for name in ("shared", "denied"):  # the command does not filter these two lists
@@ -117,21 +117,7 @@ async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, 
             other_subjects.append(lease["address"])
     for subject in dict.fromkeys(other_subjects):
         if subject != about:
-            hosts = (await _reservation_pages(queries, subject, quick=quick))["hosts"]
-            rows["hosts"] += [row for row in hosts if row not in rows["hosts"]]
-    return rows
-
-
-async def _reservation_pages(queries: Queries, about: str | None, *, quick: bool) -> Object:
-    """Join the pages of the command ``reservations``."""
-    rows: Object = {"hosts": [], "shared": [], "denied": [], "labels": {}}
-    skip: int | None = 0
-    while skip is not None:
-        page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=about, labels=True)
-        rows["labels"] |= page["labels"]
-        for name in ("hosts", "shared", "denied"):
-            rows[name] += page[name]
-        skip = None if quick else page["next"]
+            rows["hosts"] += [row for row in await queries.hosts(subject) if row not in rows["hosts"]]
     return rows
 
 

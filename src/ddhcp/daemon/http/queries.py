@@ -33,6 +33,7 @@ from ...control_protocol.explanation import explain
 from ...control_protocol.lease_counts import ENDED_STATES, count_leases
 from ...control_protocol.map_parts import joined_map
 from ...control_protocol.name_lookup import AmbiguousName
+from ...control_protocol.reservation_pages import joined_reservations
 from ...settings import dhcp
 from ..api.arguments import RequestError
 from ..api.commands import API_VERSION
@@ -181,30 +182,18 @@ class Queries:
 
     async def hosts(self, about: str | None = None) -> list[replies.Host]:
         """Return the reservations in force: all, or those ``about`` an address, device or name."""
-        if about is not None:
-            return await self._hosts(about)
-        async with self._listing_hosts:
-            return await self._hosts(None)
+        return (await self.reservations(about))["hosts"]
 
-    async def labels_apart(self) -> dict[str, str]:
-        """Return the labels that are stored outside reservations, by MAC address."""
-        labels: dict[str, str] = {}
-        skip: int | None = 0
-        while skip is not None:
-            page = await self.command(commands.RESERVATIONS, skip=skip, labels=True, limit=ROWS_PER_STEP)
-            labels |= page["labels"]
-            skip = page["next"] if page["labels"] else None
-        return labels
-
-    async def _hosts(self, about: str | None) -> list[replies.Host]:
-        hosts = []
-        skip: int | None = 0
-        while True:
-            page = await self.command(commands.RESERVATIONS, skip=skip, about=about, limit=ROWS_PER_STEP)
-            hosts += page["hosts"]
-            if not page["left_out"]:
-                return hosts
-            skip = page["next"]
+    async def reservations(
+        self, about: str | None = None, *, labels: bool = False, quick: bool = False
+    ) -> replies.Reservations:
+        """Join the pages of the command ``reservations``. ``quick``: return only the first."""
+        read = partial(self.command, commands.RESERVATIONS, about=about, labels=labels, limit=ROWS_PER_STEP)
+        async with contextlib.nullcontext() if about or quick else self._listing_hosts:
+            pages = [await read()]
+            while pages[-1]["next"] is not None and not quick:
+                pages.append(await read(skip=pages[-1]["next"]))
+        return joined_reservations(pages)
 
     async def map(self, first: int | None, count: int | None, cells: int) -> replies.Map:
         """Return which node owns each of ``count`` address blocks from ``first``, for the dashboard's map."""

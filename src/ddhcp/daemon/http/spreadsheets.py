@@ -31,10 +31,9 @@ async def import_hosts(queries: Queries, *, data: bytes, source: str, **edit: ob
 
 async def export_hosts(queries: Queries, *, family: str) -> Response:
     """Return the reservations that are in force on this node."""
-    hosts = await queries.hosts()
-    labels = await queries.labels_apart()
+    reply = await queries.reservations(labels=True)
     file = io.StringIO()
-    omitted = write_reservations(file, hosts, FAMILIES[family], labels=labels)
+    omitted = write_reservations(file, reply["hosts"], FAMILIES[family], labels=reply["labels"])
     return _csv(file, ", and ".join(omitted))
 
 
