@@ -58,7 +58,6 @@ def machine(switch: Switch, name: str, address: str) -> Host:
         echo {WIKI} wiki.corp.example >/run/hosts; cp /run/hosts /etc/hosts
         echo 1 >/proc/sys/net/ipv6/conf/all/forwarding
         ip address add 2001:db8:1::{address[-1]}/64 dev eth0; ip address add {UPSTREAM} dev lo
-        install -d -m 755 /run/ddhcp /run/ddhcp/names
     """)
     return host
 
@@ -72,6 +71,7 @@ def move_to_ddhcp(first: Host) -> str:
     ).stdout
     first.run("cat >>/run/ddhcp.toml", given=textwrap.dedent(re.findall(r"(?s)  \[names\].*?\n\n", report)[0]))
     first.write("/etc/radvd.conf", re.findall(r"(?s)interface eth0 \{.*?\n  \};", report)[0])
+    first.run(re.findall(r"`(mkdir .*?)`", " ".join(report.split()))[0])
     first.run(f"sed -i.old -e '1i hostsdir=/run/ddhcp/names' -e /^dhcp-range/d /etc/dnsmasq.conf; dnsmasq; {RADVD}")
     done = first.run("ddhcp init --yes --from /etc/dnsmasq.conf.old /run/ddhcp.toml")
     assert "AdvSendAdvert" not in done.stdout + done.stderr, "the report is not repeated"

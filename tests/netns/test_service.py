@@ -102,6 +102,7 @@ def test_an_unprivileged_daemon_uses_the_default_paths(make_mesh: Callable[[int]
     mesh, state, pid_file = make_mesh(1), Path("/var/lib"), Path("/run/ddhcp/ddhcp.pid")
     environment = {**mesh.network.node_environment(0), **readable_modules()}
     del environment[RUNTIME_DIR_VARIABLE]
+    hosts = pid_file.parent / "names/hosts"
     kernel.mount("tmpfs", str(state), "tmpfs", 0)
     try:
         with kernel.entered(mesh.network.require_realm(0)):
@@ -114,12 +115,16 @@ def test_an_unprivileged_daemon_uses_the_default_paths(make_mesh: Callable[[int]
                 pwd.getpwuid(NOBODY).pw_name,
                 "--log-file",
                 str(tmp_path / "log"),
+                "--hosts-file",
+                str(hosts),
             ]
             started = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=PATIENCE_S)
         assert (started.returncode, started.stderr) == (0, "")
         pid = int(pid_file.read_text())
         assert (pid_file.parent / "ddhcp.sock").stat().st_uid == NOBODY
         assert [path.stat().st_uid for path in state.glob("ddhcp/*.sqlite")] == [NOBODY]
+        wait_until(hosts.exists, PATIENCE_S, "the hosts file")
+        assert [path.stat().st_mode & 0o777 for path in hosts.parents[:2]] == [0o755] * 2, "a resolver can read it"
         os.kill(pid, signal.SIGTERM)
         wait_until(lambda: not Path(f"/proc/{pid}").exists(), PATIENCE_S, "the daemon to exit")
         assert not pid_file.exists()

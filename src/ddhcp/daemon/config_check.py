@@ -174,11 +174,6 @@ def _unwritable_paths(settings: Settings) -> Iterable[Problem]:
         if name is None or name == "memory":
             continue
         path = Path(name)
-        if setting is names.FILE and not path.parent.is_dir():
-            yield Problem(
-                f"the directory {path.parent} does not exist; the file is not written until it does", setting.place
-            )
-            continue
         nearest_existing = next(each for each in (path, *path.parents) if each.exists())
         if not os.access(nearest_existing, os.W_OK):
             yield Problem(f"you may not write to {nearest_existing}; the daemon needs write access", setting.place)

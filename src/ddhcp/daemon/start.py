@@ -26,7 +26,7 @@ from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_pat
 from ..core import Node, NodeConfig, Pool
 from ..core.events import Surroundings
 from ..settings import Settings, dhcp, schema
-from ..settings.names import DDNS_KEY_FILE, publishes_names
+from ..settings.names import DDNS_KEY_FILE, FILE, publishes_names
 from ..store import stored_files
 from ..store.database import MemoryStore, SqliteStore
 from ..store.location import link_legacy_store, stored_pool
@@ -146,6 +146,9 @@ def _run(
     config = replace(shared.effective.config, keys=config.keys)  # from here on with the shared entries
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
+        if hosts_file := settings[FILE]:  # first, since the private directory of the control socket may lie above it
+            with contextlib.suppress(OSError):  # the status reports a file that cannot be written
+                create_directories(reversed(Path(hosts_file).parents), identity, 0o755)
         if identity is not None:  # before the PID file creates one of these directories as root
             create_directories([path.parent for path in (control, store) if path is not None], identity)
         if settings[schema.DAEMONIZE] or settings[schema.PID_FILE] is not None:

@@ -16,7 +16,7 @@ from .model import ImportModel, Subnet
 from .report import Location, Severity
 from .toml_values import Table
 
-# Where ddhcp's hosts file goes. Both directories exist before dnsmasq starts at boot.
+# Where ddhcp's hosts file goes. dnsmasq ignores a directory that is missing when it starts.
 _DIRECTORY = "/run/ddhcp/names"
 _OPENWRT_DIRECTORY = "/tmp/hosts"
 _DOMAIN_OPTION = "domain-name"
@@ -70,9 +70,9 @@ def _add_hosts_file_steps(model: ImportModel, domain: str) -> None:
             f"uci add_list dhcp.@dnsmasq[0].addnmount={directory}", "uci commit dhcp", "service dnsmasq restart",
         ]  # fmt: skip
     elif "Pi-hole" in model.servers:
-        where = "add this line to Pi-hole's misc.dnsmasq_lines"
+        where = f"run `mkdir -p {directory}`, and add this line to Pi-hole's misc.dnsmasq_lines"
     else:
-        where = "add this line to dnsmasq's configuration, and restart it"
+        where = f"run `mkdir -p {directory}`, add this line to dnsmasq's configuration, and restart it"
     step = f"If the resolver runs on another machine than ddhcp, see how-to/names.md. Otherwise {where}:"
     model.next_steps[step] = lines
 

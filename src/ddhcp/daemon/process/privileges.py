@@ -62,12 +62,13 @@ def find_identity(user: str | None, group: str | None) -> Identity | None:
     return Identity(user, entry.pw_uid, gid)
 
 
-def create_directories(paths: Iterable[Path], identity: Identity) -> None:
-    """Create missing directories owned by ``identity``; leave existing ones unchanged. Raises OSError."""
+def create_directories(paths: Iterable[Path], identity: Identity | None, mode: int = 0o700) -> None:
+    """Create missing directories, owned by any ``identity``; leave existing ones unchanged. Raises OSError."""
     for path in paths:
         if not path.exists():
-            make_directory(path, 0o700)
-            os.chown(path, identity.uid, identity.gid)
+            make_directory(path, mode)
+            if identity is not None:
+                os.chown(path, identity.uid, identity.gid)
 
 
 def require_net_admin() -> None:
