@@ -1,6 +1,7 @@
 """A pair made by ``ddhcp init --notify`` tells of a killed partner: by mail, webhook, hook and the monitors' URL."""
 
 import http.client
+import json
 from contextlib import closing
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import ROUTER, TIMEOUT_S, Switch
 from support.receivers import MailServer, WebServer
+from support.setup_site import AWAIT_EXIT
 from support.testbed.lan import new_clients
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -64,3 +66,17 @@ def test_a_killed_partner_yields_one_message_and_its_return_another(site):
     assert calls == ["finding began peer-missing cellar", "finding ended peer-missing cellar"]
     assert first.run("grep -rl SECRET /etc/ddhcp /var/lib/ddhcp").stdout == "/etc/ddhcp/lan.notify\n"
     assert "SECRET" not in first.run("ddhcpctl status --json; ddhcpctl events; ddhcpctl config show").stdout
+
+
+def test_a_stop_during_a_delivery_repeats_no_message(site):
+    switch, web, _ = site
+    server = switch.host("attic", FIRST)
+    server.run(f"ddhcp init --notify http://{web.address}/held")
+    server.run("cat >>/etc/ddhcp/lan.toml", given='alerts.delay = 0\nnames.file = "/proc/hosts"\n')
+    server.run(f"ddhcpctl drain; {AWAIT_EXIT}; ddhcp -d -F /etc/ddhcp/lan.toml")
+    wait_until(lambda: web.received, TIMEOUT_S, "the message")
+    server.run("ddhcpctl drain")
+    web.may_answer.set()
+    server.run(AWAIT_EXIT)
+    saved = json.loads(server.run("cat /var/lib/ddhcp/lan/*.alerts").stdout)
+    assert [key for key, alerts in saved.items() if "names-failing" in str(alerts)] == ["sent"]

@@ -27,6 +27,7 @@ class WebServer(ThreadingHTTPServer):
     def __init__(self, host="127.0.0.1", port=0, tls=None):
         super().__init__((host, port), _Handler)
         self.answer = {}  # the body of each response
+        self.may_answer = threading.Event()  # under /held
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.address, self.received = f"{host}:{self.socket.getsockname()[1]}", []
@@ -51,6 +52,8 @@ class _Handler(BaseHTTPRequestHandler):
             if self.path.startswith("/mute"):
                 self.rfile.read()  # until the client gives up
                 return
+            if self.path.startswith("/held"):
+                self.server.may_answer.wait(30)
             if self.path.startswith("/slow"):
                 time.sleep(5)  # longer than Apprise waits by default
             self.send_response(503 if self.path.startswith("/broken") else 200)

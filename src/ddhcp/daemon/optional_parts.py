@@ -138,6 +138,11 @@ class OptionalParts:
             self.names.configure(settings)
             self.names.start()
 
+    @property
+    def is_alerting(self) -> bool:
+        """Whether an alert is under way."""
+        return self._alerts is not None and self._alerts.is_busy
+
     def configure_alerts(self, settings: Settings) -> None:
         """Apply the settings for alerts."""
         if self._alerts is None and schema.wants_alerts(settings):

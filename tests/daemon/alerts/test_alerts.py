@@ -25,6 +25,7 @@ class Site:
         self.lan, self.directory = VirtualLan(lease_time_s=900, heartbeat_s=5, name="dhcp"), directory
         self.lan.arrive(4)
         self.hosts, self.broken, self.inbox = {}, set(), {PHONE: [], MAIL: []}
+        self.error = "timed out"
         self.urls = directory / "urls"
         self.urls.write_text(f"{PHONE}\n{MAIL}\n")
         self.urls.chmod(0o600)
@@ -43,7 +44,7 @@ class Site:
         for url, message in jobs:
             if url not in self.broken:
                 self.inbox[url].append(message)
-        return ["timed out" if url in self.broken else "" for url, _ in jobs]
+        return [self.error if url in self.broken else "" for url, _ in jobs]
 
     def end(self, number, how="kill"):
         getattr(self.lan, how)(number)
@@ -139,6 +140,20 @@ def test_a_failed_delivery_is_shown_and_retried(site):
     site.broken = set()
     assert site.wait(200) == ["Resolved: Alerts not delivered"]
     assert site.inbox[MAIL] == site.inbox[PHONE][:1]
+
+
+@pytest.mark.parametrize("error", [PARTLY_SENT, UNANSWERED])
+def test_a_restart_resolves_no_failed_delivery_and_repeats_nothing_that_has_arrived(site, error):
+    site.broken, site.error = {MAIL}, error
+    site.end(1)
+    assert site.wait(120) == ["Server missing", "Alerts not delivered"]
+    site.end(0)
+    site.broken = set()
+    site.start(0)
+    assert site.wait(200) == []
+    assert site.inbox[MAIL] == []
+    site.hosts[0].ask("test-alert")
+    assert site.wait(60) == ["Resolved: Alerts not delivered"]
 
 
 @pytest.mark.slow

@@ -70,9 +70,9 @@ class Episodes:
     def __init__(self) -> None:
         self._episodes: dict[Key, _Episode] = {}
 
-    def ongoing(self, *, is_sent: bool) -> list[Alert]:
-        """Return the findings that have begun and not ended: either those that were sent in a message, or the rest."""
-        return [each.alert for each in self._episodes.values() if each.has_begun and each.is_sent == is_sent]
+    def ongoing(self, *, is_sent: bool | None = None) -> list[Alert]:
+        """Return the findings that have begun and not ended: all, those that were sent in a message, or the rest."""
+        return [each.alert for each in self._episodes.values() if each.has_begun and is_sent in (None, each.is_sent)]
 
     def restore(self, alerts: Iterable[Alert], now: float, *, is_sent: bool) -> None:
         """Restore the findings that :meth:`ongoing` returned before a restart."""

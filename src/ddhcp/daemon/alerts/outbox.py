@@ -54,6 +54,10 @@ class Outbox:
             return []
         return [each for each in self.waiting.values() if self.messages_left(each.name, now)]
 
+    def undelivered(self) -> list[Alert]:
+        """Return the changes that have reached nobody. Only those are sent again after a restart."""
+        return [each for each in self.waiting.values() if not self._unanswered[each]]
+
     def messages_left(self, name: str, now: float) -> int:
         """Return how many messages about a finding may be sent at present."""
         return MAX_PER_HOUR - sum(now - at < _HOUR_S for at in self._sent_at.get(name, ()))

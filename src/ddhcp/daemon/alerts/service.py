@@ -72,6 +72,7 @@ class Alerts:
         self._episodes.restore(saved.pop(SENT, ()), clock(), is_sent=True)
         self._episodes.restore(saved.pop(UNSENT, ()), clock(), is_sent=False)
         self._outboxes = {digest: Outbox(waiting) for digest, waiting in saved.items()}
+        self._failed_before = {x.subject for x in self._episodes.ongoing() if x.name == "alerts-failing"}  # labels
         self._destinations: list[Destination] = []
         self._url_file: str | None = None
         self._file_error = ""
@@ -98,8 +99,17 @@ class Alerts:
         # A URL that was just added is first told of the findings that have already begun.
         digests = [destination.digest for destination in self._destinations]
         self._outboxes = {digest: self._outboxes.get(digest) or Outbox(ongoing) for digest in digests}
+        for destination in self._destinations:
+            if destination.label in self._failed_before:  # only a message that arrives ends the finding
+                self._outboxes[destination.digest].error = "the last message before the restart failed"
+        self._failed_before.clear()
         self._file_error = ""
         self._is_unsaved = True
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a message or its outcome is under way. A stop waits for that, or the next start would repeat it."""
+        return self._is_sending or self._is_saving
 
     @property
     def urls(self) -> list[str]:
@@ -135,7 +145,10 @@ class Alerts:
         left_to_others = {("peer-missing", name) for name in others}
         changes = self._episodes.observe(findings, self._delay_s, now, time.time(), left_to_others)
         for alert in changes.all:
-            self._report(alert)
+            state = "ended" if alert.has_ended else "began"
+            self._report(
+                "finding", state=state, finding=alert.name, subject=alert.subject, severity=alert.level, text=alert.text
+            )
         labels = {each.digest: each.label for each in self._destinations}
         for digest, outbox in self._outboxes.items():
             own_failure = ("alerts-failing", labels.get(digest))  # only the other URLs are told that a URL fails
@@ -150,7 +163,7 @@ class Alerts:
         The status has that finding only while a node shares leases with this one.
         """
         missing = {peer_label(x) for x in mesh.missing if not x.is_partner}
-        for alert in (*self._episodes.ongoing(is_sent=True), *self._episodes.ongoing(is_sent=False)):
+        for alert in self._episodes.ongoing():
             if alert.name == "peer-missing" and alert.subject in missing:
                 yield finding(alert.name, alert.text, subjects=[alert.subject])
         for peer in to_report:
@@ -160,31 +173,15 @@ class Alerts:
                 text = f"No contact with {peer_label(peer)}. {FINDINGS['nodes-missing'].remedy}"
                 yield finding("peer-missing", text, subjects=[peer_label(peer)])
 
-    def _report(self, alert: Alert) -> None:
-        fields = {
-            "state": "ended" if alert.has_ended else "began",
-            "finding": alert.name,
-            "subject": alert.subject,
-            "severity": alert.level,
-            "text": alert.text,
-        }
-        self._log.write(logging.INFO, "finding", fields)
+    def _report(self, event: str, **fields: str) -> None:
+        self._log.write(logging.INFO, event, fields)
         if self._hooks is not None:
-            self._hooks.call_for_event("finding", fields)
+            self._hooks.call_for_event(event, fields)
 
     def announce(self, devices: Sequence[NewDevice], *, by_message: bool) -> None:
         """Report new devices to the log and the hook, and if wanted in one message."""
-        for device in devices:
-            fields = {
-                "device": device.id,
-                "name": device.name,
-                "vendor": device.vendor,
-                "address": device.address,
-                "subnet": device.subnet,
-            }
-            self._log.write(logging.INFO, "new-device", fields)
-            if self._hooks is not None:
-                self._hooks.call_for_event("new-device", fields)
+        for identifier, name, vendor, address, subnet in devices:
+            self._report("new-device", device=identifier, name=name, vendor=vendor, address=address, subnet=subnet)
         if by_message:
             alerts = [Alert(NEW_DEVICE, device.id, "info", device_line(device), time.time()) for device in devices]
             for outbox in self._outboxes.values():
@@ -262,12 +259,15 @@ class Alerts:
     def _save(self) -> None:
         if self._path is None or self._is_saving or not self._is_unsaved:
             return
-        state = {digest: list(outbox.waiting.values()) for digest, outbox in self._outboxes.items()}
+        state = {digest: outbox.undelivered() for digest, outbox in self._outboxes.items()}
         state |= {SENT: self._episodes.ongoing(is_sent=True), UNSENT: self._episodes.ongoing(is_sent=False)}
 
         def done(error: Exception | None) -> None:
             self._is_saving = False
-            self._is_unsaved |= error is not None  # retry later; a failing disk must not stop the alerts about it
+            if error is None:
+                self._save()  # what has changed meanwhile
+            else:
+                self._is_unsaved = True  # retry later; a failing disk must not stop the alerts about it
 
         running = self._run_in_thread(partial(saved_state.save, self._path, state))
         self._is_saving = True
