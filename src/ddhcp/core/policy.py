@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Final
 
+from ..dhcp.constants import OPT_TFTP_SERVER
 from ..primitives.identifiers import Address
 from .address_set import AddressSet, Span
 from .definitions.client_class import KNOWN, ClientClass, Pattern, Sent
@@ -257,6 +258,22 @@ class Policy:
         """Return the addresses of all subnets, and of the reservations outside them and outside ``known``."""
         subnets = [subnet.network.span for subnet in self.subnets]
         return [*subnets, *((x, x) for x in self.hosts.addresses_outside(AddressSet([*subnets, *known])))]
+
+    def profiles(self) -> list[Profile]:
+        """Return the profiles of all clients, subnets, classes and reservations."""
+        profiles = [self.everyone]
+        for group in (self.subnets, self.subnets6, self.classes, self.hosts.special):
+            profiles += [each.profile for each in group]
+        return profiles
+
+    def boot_servers(self) -> set[bytes]:
+        """Return the boot servers as names or dotted addresses, in whichever field they are given."""
+        servers = {self.tftp_server}
+        for profile in self.profiles():
+            servers.update((profile.server_name or b"", profile.options.get(OPT_TFTP_SERVER, b"")))
+            if profile.next_server:
+                servers.add(dotted(profile.next_server).encode())
+        return servers
 
     def changed_reservations(self, before: Policy) -> set[Address]:
         """Return the IPv4 addresses and slots that only one of the two policies reserves."""

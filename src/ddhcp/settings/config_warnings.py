@@ -153,7 +153,8 @@ def _named_boot_servers(settings: Settings) -> Iterator[Problem]:
         # A subnet's clients may get their boot file from another level, such as a class, but not from another subnet.
         has_file = table.place in with_boot_file or levels_with_boot_file - {table.place[0]}
         if name and has_file and b"://" not in name and not literal_address(name):
-            yield Problem("PXE firmware ignores the boot server's name; set next-server to its address", table.place)
+            cure = "set next-server to its address, or remove the name if each DHCP server has the files"
+            yield Problem(f"PXE firmware ignores the boot server's name; {cure}", table.place)
 
 
 def _late_timers(settings: Settings) -> Iterator[Problem]:

@@ -26,11 +26,12 @@ from ddhcp.daemon.names.directory import Directory
 from ddhcp.daemon.names.domains import Domains
 from ddhcp.daemon.names.exchange import REPLIES_PER_S, NameExchange
 from ddhcp.daemon.names.first_use import MAX_PER_MAC, FirstUseTimes
-from ddhcp.daemon.names.hosts_file import format_entry, static_names
+from ddhcp.daemon.names.hosts_file import format_entry
 from ddhcp.daemon.names.leases import SILENT_REPLICA_WAIT_S, LocalLeases, NamedLease
 from ddhcp.daemon.names.poller import PeerPoller
 from ddhcp.daemon.names.service import NameService
 from ddhcp.daemon.names.table import Name, NameTable
+from ddhcp.daemon.runtime.files import static_names
 from ddhcp.daemon.shared_config import document
 from ddhcp.dhcp import Message, host_label
 from ddhcp.dhcp import constants as c

@@ -15,16 +15,16 @@ from urllib.parse import urlsplit
 from ...console.phrases import listed
 from ...core import Node
 from ...core.policy import Policy
-from ...core.pool import dotted
 from ...dhcp import constants as c
 from ...primitives.identifiers import NodeIdentity
 from ...settings import names
-from ...settings.options6 import BOOT_URL
+from ...settings.options6 import BOOT_URL, DNS_SERVERS
 from ..cluster.reports import Offered, Report, Trial
+from ..runtime.files import ETC_HOSTS, read_text, static_names
 from .local_settings import OFF, ON, values_in
 from .occurrences import Finding, finding
 
-WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
+WHERE_DNS: Final = "in `dns-servers`, for all subnets or wherever that is overridden: ddhcpctl config edit"
 
 
 class SinglePoints:
@@ -39,7 +39,8 @@ class SinglePoints:
         name: Callable[[NodeIdentity], str],
     ) -> None:
         self._has_partners = node.subnets.reach.has_partners
-        self._boot_servers = set(_boot_servers(node.config.policy))
+        self._boot_hosts = {host: _addresses_of(host) for host in set(_boot_hosts(node.config.policy)) if host}
+        self._own_resolvers = list(_own_resolvers(node.config.policy)) if networks and self._has_partners else []
         self._trials = trials
         self._reports = reports
         self._networks = networks
@@ -65,11 +66,13 @@ class SinglePoints:
         has_own_clients = is_gateway or not self._has_partners
         offered = self._offered([server for server in self._trials if server != peer or not has_own_clients])
         dependent = [each for each in offered if each.dns_servers and only_there.issuperset(each.dns_servers)]
-        if networks := list(dict.fromkeys(each.network for each in dependent)):
+        networks = list(dict.fromkeys(each.network for each in dependent))
+        owners = dict.fromkeys(owner for owner, servers in self._own_resolvers if only_there.issuperset(servers))
+        if clients := [*networks, *owners]:
             with_names = " and its own `names.file`" if peer in self._name_writers else ""
             yield finding(
                 "dns-not-redundant",
-                f"All DNS servers of the clients in {listed(networks)} are on {self._name(peer)}, so they resolve no "
+                f"All DNS servers of the clients in {listed(clients)} are on {self._name(peer)}, so they resolve no "
                 f"name while it is down. Give another server a resolver with the same hosts{with_names}. Then name "
                 f"both {WHERE_DNS}",
                 subnets=networks,
@@ -78,8 +81,9 @@ class SinglePoints:
     def _resolver_without_names(self, peer: NodeIdentity, only_there: set[str]) -> Iterator[Finding]:
         settings = values_in(self._reports[peer])
         lacks_names = settings.get(names.FILE.key) == OFF and settings.get(names.LISTEN.key) != ON
-        is_resolver = any(only_there.intersection(each.dns_servers) for each in self._offered(self._trials))
-        if self._name_writers and lacks_names and is_resolver:
+        used = [each.dns_servers for each in self._offered(self._trials)]
+        used += [servers for _, servers in self._own_resolvers]
+        if self._name_writers and lacks_names and any(map(only_there.intersection, used)):
             yield finding(
                 "names-not-redundant",
                 f"Clients use the resolver on {self._name(peer)}, but the file with their names is written only on "
@@ -88,25 +92,49 @@ class SinglePoints:
             )
 
     def _only_boot_server(self, peer: NodeIdentity, only_there: set[str]) -> Iterator[Finding]:
-        if self._networks and (addresses := sorted(only_there & self._boot_servers)):
+        hosts = [
+            host
+            for host, addresses in sorted(self._boot_hosts.items())
+            if (addresses and addresses <= only_there) or _label(host) == _label(self._name(peer))
+        ]
+        if self._networks and hosts:
             yield finding(
                 "boot-not-redundant",
-                f"The boot server {listed(addresses)} is on {self._name(peer)}, so network boot fails while that is "
+                f"The boot server {listed(hosts)} is on {self._name(peer)}, so network boot fails while that is "
                 "down. Serve the same files by TFTP on each server. Then remove `next-server`, `server-name` and "
                 "`tftp-server-name` with `ddhcpctl config edit`, so that each server names itself. A URL needs "
                 "another machine.",
             )
 
 
-def _boot_servers(policy: Policy) -> Iterator[str]:
-    """Yield the addresses from which the configuration has any client boot. Host names are not resolved."""
-    groups = (policy.subnets, policy.subnets6, policy.classes, policy.hosts.special)
-    texts = {policy.tftp_server}
-    for profile in (policy.everyone, *(each.profile for group in groups for each in group)):
-        if profile.next_server:
-            yield dotted(profile.next_server)
-        texts.update((profile.server_name or b"", profile.boot_file or b"", profile.options6.get(BOOT_URL, b"")))
-        texts.update(profile.options.get(code, b"") for code in (c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE))
-    for text in (each.strip(b" \0").decode(errors="replace") for each in texts):
+def _own_resolvers(policy: Policy) -> Iterator[tuple[str, list[str]]]:
+    """Yield each class and reservation with the DNS servers that it names, for each IP version."""
+    owners = [(f"the class {each.name}", each.profile) for each in policy.classes]
+    owners += [(f"the reservation {each.name}", each.profile) for each in policy.hosts.special]
+    for owner, profile in owners:
+        for value, size in ((profile.options.get(c.OPT_DNS), 4), (profile.options6.get(DNS_SERVERS), 16)):
+            if value:
+                yield owner, [str(ip_address(value[at : at + size])) for at in range(0, len(value) - size + 1, size)]
+
+
+def _boot_hosts(policy: Policy) -> Iterator[str]:
+    """Yield the addresses and host names from which the configuration has any client boot."""
+    files: list[bytes] = []
+    for profile in policy.profiles():
+        files += filter(None, (profile.boot_file, profile.options.get(c.OPT_BOOT_FILE), profile.options6.get(BOOT_URL)))
+    for server in (*policy.boot_servers(), *(each for each in files if b"://" in each)):
+        text = server.strip(b" \0").decode(errors="replace")
         with contextlib.suppress(ValueError):
-            yield str(ip_address(urlsplit(text).hostname or text))
+            yield urlsplit(text).hostname or text
+
+
+def _addresses_of(host: str) -> set[str]:
+    """Return the address that ``host`` spells out, or else its addresses in /etc/hosts. DNS is not asked."""
+    with contextlib.suppress(ValueError):
+        return {str(ip_address(host))}
+    by_label = static_names(read_text(ETC_HOSTS), [host.lower().partition(".")[2]])
+    return {str(ip_address(each)) for each in by_label.get(_label(host), ())}
+
+
+def _label(name: str) -> str:
+    return name.lower().partition(".")[0]

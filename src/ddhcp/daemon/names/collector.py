@@ -16,7 +16,7 @@ import math
 import socket
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from queue import Empty
@@ -27,16 +27,15 @@ from ...core.views import PeerView
 from ...dhcp import host_label
 from ...primitives.identifiers import NodeIdentity
 from ..api.request_queue import Busy
-from ..runtime.files import read_text
+from ..runtime.files import ETC_HOSTS, read_text, static_names
 from .directory import Directory, reserved_addresses
 from .disputes import Disputes
 from .domains import Domains
 from .exchange import NameExchange
 from .first_use import FirstUseTimes
-from .hosts_file import static_names
 from .leases import NamedLease, Page
 from .messages import Presence, PresenceQuery, Ranking
-from .table import Name, NameTable, Refusal
+from .table import Name, NameTable
 
 SCAN_INTERVAL_S = 3.0  # between scans; longer for a large table
 SCAN_AHEAD_S = 1.0  # an update includes a scan that would come due in the pause after that update
@@ -48,7 +47,6 @@ QUERY_INTERVAL_S = 30.0  # once there is a recent result; another node's query m
 UNANSWERED_QUERIES = 8  # after this many, only ``QUERY_INTERVAL_S`` applies
 FIRST_SWEEP_S = 3600.0  # by then the peers have reported their leases, and the clock is set
 SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
-ETC_HOSTS = Path("/etc/hosts")
 
 T = TypeVar("T")
 
@@ -100,7 +98,7 @@ class NameCollector:
         self._first_use_path = first_use_path
         self._first_use = FirstUseTimes(read_text(first_use_path) if first_use_path is not None else "")
         self._directory = Directory()
-        self._table = NameTable(self._first_use)
+        self.table = NameTable(self._first_use)
         self._asked: dict[int, _Asked] = {}  # by address
         self._disputes = Disputes()
         self.awaits_presence = False  # some holder of a contested name has never been probed
@@ -124,11 +122,11 @@ class NameCollector:
             self._scan(now)
         self._apply_lease_changes(now, wall_offset)
         peers_winners = [each for _ in range(len(self.peer_rankings)) for each in self.peer_rankings.popleft()]
-        self._table.merge(peers_winners)
+        self.table.merge(peers_winners)
         for _ in range(len(self.presences)):
-            self._table.note_presence(self.presences.popleft())
-        changes = self._table.resolve()
-        self.rankings = self._table.rankings()
+            self.table.note_presence(self.presences.popleft())
+        changes = self.table.resolve()
+        self.rankings = self.table.rankings()
         self._disputes.compare(self.rankings, peers_winners, self._asked, now)
         with contextlib.suppress(Busy, Empty):  # the event loop is overloaded; ``changes`` must still be returned
             self._ask_presence(now)
@@ -146,16 +144,16 @@ class NameCollector:
             self._directory.update_local(leases)
         for address, lease in self._directory.take_changed().items():
             if lease is None or self.domains.is_retired(address):
-                self._table.remove(address)
+                self.table.remove(address)
             else:
-                self._table.put(lease, self.domains.of_lease(lease), now, wall_offset)
+                self.table.put(lease, self.domains.of_lease(lease), now, wall_offset)
 
     def _sweep_if_due(self, now: float, wall_offset: float) -> None:
         self._first_sweep_at = min(self._first_sweep_at, now + FIRST_SWEEP_S)
-        is_due = now >= self._swept_at + SWEEP_INTERVAL_S or self._table.has_many_departed
+        is_due = now >= self._swept_at + SWEEP_INTERVAL_S or self.table.has_many_departed
         if is_due and now >= self._first_sweep_at:
             self._swept_at = now
-            self._table.forget_departed(int(now + wall_offset))
+            self.table.forget_departed(int(now + wall_offset))
 
     @property
     def is_outdated(self) -> bool:
@@ -167,20 +165,7 @@ class NameCollector:
 
         The result is 0 while two clients want one name, because the holder has to be probed.
         """
-        return 0.0 if self._table.has_contenders else min(SCAN_INTERVAL_S, self._scan_at - now)
-
-    @property
-    def names(self) -> Mapping[int, Name]:
-        """All published host names, by address."""
-        return self._table.names
-
-    def why_unnamed(self, address: int) -> str | None:
-        """Say who holds the name that the client of an address asks for in vain. Any thread may ask."""
-        return self._table.why_unnamed(address)
-
-    def take_refusals(self) -> list[Refusal]:
-        """Return the clients that were refused a name since the last call."""
-        return self._table.take_refusals()
+        return 0.0 if self.table.has_contenders else min(SCAN_INTERVAL_S, self._scan_at - now)
 
     def is_dynamic(self, address: int) -> bool:
         """Return whether an address has no reservation. Safe in any thread."""
@@ -214,7 +199,7 @@ class NameCollector:
 
     def _ask_presence(self, now: float) -> None:
         """Ask whether the holders of contested names are still present, the longest overdue first."""
-        queries = list(self._table.presence_queries(now))
+        queries = list(self.table.presence_queries(now))
         self.awaits_presence = any(result is None for _, result in queries)
         self._asked = {query.address: self._asked.get(query.address, _NEVER_ASKED) for query, _ in queries}
         due: list[tuple[_Asked, PresenceQuery]] = []
@@ -271,7 +256,7 @@ class NameCollector:
         node_labels = (host_label(name.encode()) for name in nodes)
         # Each protected name comes with the addresses that may still use it. Only entries in /etc/hosts have any.
         no_exemption = frozenset[int]()
-        self._table.protect(
+        self.table.protect(
             {label: no_exemption for label in node_labels if label}
             | static_names(read_text(ETC_HOSTS), self.domains.all)
             | {label: no_exemption for label in self._reserved_labels if label}

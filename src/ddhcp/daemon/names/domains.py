@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from ...core import NodeConfig
-from ...core.policy import finder
+from ...core.policy import Profile, finder
 from ...dhcp import Message, host_label
 from ...dhcp.constants import CHADDR_SIZE, OPT_CLIENT_ID, OPT_DOMAIN_NAME, OPT_HOSTNAME
 from ..host_names import HostFinder
@@ -25,25 +25,19 @@ class Domains:
 
     def __init__(self, config: NodeConfig, default: str | None) -> None:
         self.default = _parse(default.encode() if default else config.options.get(OPT_DOMAIN_NAME, b""))
-        subnets = [subnet for subnet in config.policy.subnets if OPT_DOMAIN_NAME in subnet.profile.options]
-        self._find_subnet = finder([subnet.network for subnet in subnets])
-        self._of_subnets = [_parse(subnet.profile.options[OPT_DOMAIN_NAME]) for subnet in subnets]
+        self._ipv6_plan = config.policy.slots  # knows the IPv6 subnets; None without DHCPv6
+        self._find_subnet = finder([subnet.network for subnet in config.policy.subnets])
+        self._of_subnets = [_domain_in(subnet.profile, self.default) for subnet in config.policy.subnets]
+        self._of_subnets6 = [_domain_in(subnet.profile, self.default) for subnet in config.policy.subnets6]
         hosts = [host for host in config.policy.reservations if OPT_DOMAIN_NAME in host.profile.options]
         self._finder = HostFinder(config.policy) if hosts else None
         self._by_label = {host_label(host.hostname): host for host in hosts}
         self._of_hosts = {
-            address: _parse(host.profile.options[OPT_DOMAIN_NAME])
+            address: _domain_in(host.profile)
             for host in hosts
             for address in reserved_addresses(host, config.policy.followed_prefixes())
         }
-        self._ipv6_plan = config.policy.slots  # knows the IPv6 subnets; None without DHCPv6
-        self._of_subnets6 = {
-            number: _parse(subnet.profile.options[OPT_DOMAIN_NAME])
-            for number, subnet in enumerate(config.policy.subnets6)
-            if OPT_DOMAIN_NAME in subnet.profile.options
-        }
-        of_hosts = [_parse(host.profile.options[OPT_DOMAIN_NAME]) for host in hosts]
-        specific = (*self._of_subnets, *self._of_subnets6.values(), *of_hosts)
+        specific = (*self._of_subnets, *self._of_subnets6, *(_domain_in(host.profile) for host in hosts))
         self.all = frozenset({self.default, *specific} - {""})  # every domain that is in use
 
     def is_retired(self, address: int) -> bool:
@@ -63,8 +57,7 @@ class Domains:
         # it is found by its host name.
         if host is None and lease.is_configured:
             host = self._by_label.get(lease.label)
-        domain = host.profile.options.get(OPT_DOMAIN_NAME) if host is not None else None
-        return self.of(lease.address) if domain is None else _parse(domain)
+        return self.of(lease.address) if host is None else _domain_in(host.profile, self.of(lease.address))
 
     def of(self, address: int) -> str:
         """Return the domain of ``address``, or "" if it has none."""
@@ -72,9 +65,13 @@ class Domains:
             return self._of_hosts[address]
         if address >= FIRST_IPV6:
             number = self._ipv6_plan.subnet_at(address) if self._ipv6_plan is not None else None
-            return self.default if number is None else self._of_subnets6.get(number, self.default)
+            return self.default if number is None else self._of_subnets6[number]
         index = self._find_subnet(address)
         return self.default if index is None else self._of_subnets[index]
+
+
+def _domain_in(profile: Profile, default: str = "") -> str:
+    return _parse(profile.options[OPT_DOMAIN_NAME]) if OPT_DOMAIN_NAME in profile.options else default
 
 
 def _parse(option: bytes) -> str:

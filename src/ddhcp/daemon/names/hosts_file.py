@@ -1,9 +1,8 @@
-"""Write host names in hosts(5) or unbound format, and parse the static names in /etc/hosts."""
+"""Write host names in hosts(5) or unbound format."""
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Container, Mapping
+from collections.abc import Mapping
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -46,17 +45,3 @@ def format_entry(name: Name, address: int, style: str) -> str:
         return f'local-data: "{name.fqdn}. {ttl} IN {kind} {ip}"\nlocal-data-ptr: "{ip} {ttl} {name.fqdn}."\n'
     alias = f" {name.label}" if name.domain and name.owns_label else ""  # the name without its domain
     return f"{ip}\t{name.fqdn}{alias}\n"
-
-
-def static_names(hosts: str, domains: Container[str]) -> dict[str, frozenset[int]]:
-    """Return the addresses by label of the names in a hosts(5) text that are unqualified or in ``domains``."""
-    by_label: dict[str, set[int]] = {}
-    for line in hosts.splitlines():
-        address, *names = line.partition("#")[0].split() or [""]
-        for name in names:
-            label, _, domain = name.lower().partition(".")
-            if not domain or domain in domains:
-                addresses = by_label.setdefault(label, set())
-                with contextlib.suppress(ValueError):
-                    addresses.add(int(ip_address(address)))
-    return {label: frozenset(addresses) for label, addresses in by_label.items()}

@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import contextlib
 import select
-import socket
 import threading
 import time
+from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
 
 from ...core.effects import ProbeAddress
+from ...core.state.limits import remember
 from ...primitives.identifiers import Address
-from ..links.arp_probe import parse_sender, probe_frame
+from ..links.arp_probe import ArpProber, own_address_near
 from ..links.icmp_probe import IcmpProber
-from ..links.interfaces import Interface, interfaces_with_ipv4
+from ..links.interfaces import interfaces_with_ipv4
 from .messages import Presence, PresenceQuery
 
 ATTEMPTS = 3
@@ -25,8 +26,6 @@ ATTEMPT_S = 0.7  # Wi-Fi clients that save power answer late
 MIN_INTERVAL_S = 5.0  # between probes of one address
 MAX_PROBED = 32  # addresses at a time; queries for others are repeated
 MAX_RESULTS = 4096  # the oldest is forgotten
-_ETH_P_ARP = 0x0806
-_MAX_FRAME = 128
 
 Probe = Callable[[Mapping[int, bytes]], set[int]]
 
@@ -40,7 +39,7 @@ class PresenceChecks:
     def __init__(self, probe: Probe) -> None:
         self._probe = probe
         self._lock = threading.Lock()
-        self._results: dict[int, Presence] = {}
+        self._results: OrderedDict[int, Presence] = OrderedDict()
         self._queued: dict[int, tuple[bytes, float]] = {}  # MAC and time of the query, until the probe has ended
 
     def check(self, query: PresenceQuery, now: float) -> Presence | None:
@@ -67,10 +66,7 @@ class PresenceChecks:
                 results = [Presence(address, mac, at, address in answered) for address, (mac, at) in batch.items()]
             with self._lock:
                 for result in results:
-                    self._results.pop(result.address, None)
-                    self._results[result.address] = result
-                while len(self._results) > MAX_RESULTS:
-                    del self._results[next(iter(self._results))]
+                    remember(self._results, result.address, result, MAX_RESULTS)
                 self._queued = {address: query for address, query in self._queued.items() if address not in batch}
                 has_more = bool(self._queued)
 
@@ -83,52 +79,25 @@ def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> 
     silent = set(macs)
     with contextlib.ExitStack() as stack:
         icmp = stack.enter_context(contextlib.closing(IcmpProber()))
-        links = {stack.enter_context(_arp_socket(each)): each for each in interfaces if each.mac}
+        links = {stack.enter_context(contextlib.closing(ArpProber(each))): each for each in interfaces if each.mac}
+        poller = select.poll()  # select() refuses descriptors above 1023, which a server of many VLANs has
+        for descriptor in [icmp.fileno(), *(link.fileno() for link in links)]:
+            poller.register(descriptor, select.POLLIN)
         for attempts_left in reversed(range(ATTEMPTS)):
-            for address in silent:
-                senders = {link: _own_address_near(address, interface) for link, interface in links.items()}
-                on_link = {link: sender for link, sender in senders.items() if sender}
+            now = time.monotonic()
+            for address in map(Address, silent):
+                # Only the last attempt is broadcast, for a client behind a repeater that rewrites MAC addresses.
+                probe = ProbeAddress("", address, ATTEMPTS * ATTEMPT_S, True, macs[address] if attempts_left else b"")
+                on_link = [link for link, interface in links.items() if own_address_near(interface, address)]
                 for link in on_link or links:  # an interface need not have an address in its clients' subnet
-                    frame = probe_frame(links[link].mac, address, on_link.get(link, 0))
-                    # Only the last attempt is broadcast, for a client behind a repeater that rewrites MAC addresses.
-                    if attempts_left:
-                        frame = macs[address] + frame[6:]  # replaces the Ethernet destination
-                    link.send(frame)
+                    link.probe(probe, links[link], now)
                 if not on_link:  # the client may be behind a relay agent
-                    icmp.probe(ProbeAddress("", Address(address), ATTEMPTS * ATTEMPT_S), time.monotonic())
+                    icmp.probe(probe, now)
             icmp.flush()  # an address without a route stays silent
-            deadline = time.monotonic() + ATTEMPT_S
-            while silent and (left_s := deadline - time.monotonic()) > 0:
-                silent -= _await_replies(links, icmp, left_s)
+            if errors := [error for link in links for error in link.flush()]:
+                raise errors[0]
+            while silent and (left_s := now + ATTEMPT_S - time.monotonic()) > 0:
+                poller.poll(left_s * 1000)
+                replies = [*icmp.receive(now), *(link.receive(now) for link in links)]
+                silent -= {reply.address for reply in replies if reply is not None}
     return macs.keys() - silent
-
-
-def _await_replies(links: Mapping[socket.socket, Interface], icmp: IcmpProber, timeout_s: float) -> set[int]:
-    """Wait for the next ARP or ICMP packets, and return their senders' addresses."""
-    poller = select.poll()  # select() refuses descriptors above 1023, which a server of many VLANs has
-    for each in [link.fileno() for link in links] + [icmp.fileno()]:
-        poller.register(each, select.POLLIN)
-    ready = dict(poller.poll(timeout_s * 1000))
-    answered: set[int] = {reply.address for reply in icmp.receive(time.monotonic())}
-    for link, interface in links.items():
-        if link.fileno() in ready and (sender := parse_sender(link.recv(_MAX_FRAME), interface.mac)):
-            answered.add(sender[0])
-    return answered
-
-
-def _arp_socket(interface: Interface) -> socket.socket:
-    link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
-    try:
-        link.bind((interface.name, _ETH_P_ARP))
-    except OSError:
-        link.close()
-        raise
-    return link
-
-
-def _own_address_near(address: int, interface: Interface) -> int:
-    """Return the interface's own address in the subnet of ``address``, or 0."""
-    for own, prefix_len in filter(None, (interface.ipv4, *interface.more_ipv4)):
-        if not (own ^ address) >> (32 - prefix_len):  # the network bits are equal
-            return own
-    return 0

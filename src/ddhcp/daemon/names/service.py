@@ -131,12 +131,12 @@ class NameService:
 
     def name_at(self, address: int) -> str | None:
         """Return the published name of an address. Any thread may ask, since one look-up in a dict is atomic."""
-        name = self._collector.names.get(address) if self._config.has_output else None
+        name = self._collector.table.names.get(address) if self._config.has_output else None
         return None if name is None else name.fqdn
 
     def why_unnamed(self, address: int) -> str | None:
         """Say who holds the name that the client of an address asks for in vain. Any thread may ask."""
-        return self._collector.why_unnamed(address) if self._config.has_output else None
+        return self._collector.table.why_unnamed(address) if self._config.has_output else None
 
     def statistics(self) -> dict[str, int]:
         """Return the gauges of dynamic DNS and the counters of DNS answers, as far as these are on."""
@@ -183,7 +183,7 @@ class NameService:
         """Publish the names, then wait for a change. Returns the rest of the pause before the next call."""
         self._wake_names.clear()
         resume_at = self.publish() + time.monotonic()
-        must_retry = not self._has_published or self.error is not None
+        must_retry = self._applied is None or self.error is not None
         if not must_retry and not self._stopping.is_set():
             self._wake_names.wait(self._collector.idle_s(self._clock()) + ROUND_GRACE_S)
         return max(0.0, resume_at - time.monotonic())
@@ -202,32 +202,28 @@ class NameService:
                 return STARTUP_INTERVAL_S
             self._first_publication_by = now + FIRST_PROBES_S
         changes: Mapping[int, Name | None] = self._collector.update(now)
-        if not self._has_published:
+        if self._applied is None:
             # Probe results are not persisted: without them, a name would briefly return to a holder that has left.
             if self._collector.awaits_presence and now < self._first_publication_by:
                 return STARTUP_INTERVAL_S
-            changes = self._collector.names
+            changes = self._collector.table.names
         has_polled_once = polled_at > -math.inf
         has_polled_all_peers = polled_at >= self._discovery_ends_at
         self._publish_file(config, changes)
         self._publish_updates(config, changes, is_complete=has_polled_all_peers)
         self._applied = config
-        for refusal in self._collector.take_refusals():
+        for refusal in self._collector.table.take_refusals():
             self._log_refusal(refusal)
         if self._answers is not None:
             self._answers.publish(changes, self._collector.domains, now, is_complete=has_polled_once)
         return _pause_after(started_at)
-
-    @property
-    def _has_published(self) -> bool:
-        return self._applied is not None
 
     def _publish_file(self, config: NamesConfig, changes: Mapping[int, Name | None]) -> None:
         if config.file is None:
             return
         if self._hosts_file is None or self._hosts_file.style != config.file_format:
             self._hosts_file = HostsFile(config.file, config.file_format)
-            changes = self._collector.names
+            changes = self._collector.table.names
         try:
             self._hosts_file.publish(changes)
             self.error = None
@@ -241,7 +237,7 @@ class NameService:
         """Pass changes to dynamic DNS. ``is_complete``: all peers have been polled, so missing names may be removed."""
         if self._applied is None or self._applied.ddns != config.ddns:
             # As after a restart, the journal tells the new reconciler which records have become obsolete.
-            changes = self._collector.names
+            changes = self._collector.table.names
             self._reconciler = None
             self._ddns_error = None
             if config.ddns is not None:
