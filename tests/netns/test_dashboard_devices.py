@@ -116,7 +116,7 @@ def test_the_list_keeps_its_place_and_is_true_after_a_crash(pair):
     go(page, "devices")
     press(page, "Show more")
     names = page.locator("#devices a.name")
-    expect(names.nth(100)).to_be_focused()
+    expect(page.locator("#devices tbody tr").nth(100)).to_be_focused()
     names.nth(103).click()
     expect(page.locator("#leases")).to_be_visible()
     page.go_back()

@@ -5,7 +5,7 @@ import { checkedFile, Input, openChange } from "../change.js";
 import { isInMesh, status, useData } from "../data.js";
 import { count, duration, INFINITE_S, nodeName, plain, plural, shortList } from "../format.js";
 import { editEntry } from "../forms.js";
-import { Action, Button, Empty, Head, Loading, Panel, Pill, showNotice, SortHeadings } from "../parts.js";
+import { Action, Button, Empty, Head, Loading, Panel, Pill, ShowMore, showNotice, SortHeadings } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useEffect, useLayoutEffect, useState } from "../view.js";
 import { deny, deviceName, History, lastSeen, reserve, State } from "./device.js";
@@ -57,7 +57,7 @@ function timeLeft({ leases }) {
   return lease.expires_in_s >= INFINITE_S ? "never expires" : `${duration(lease.expires_in_s)} left`;
 }
 
-let place = null; // {hash, row}: where the reader of a list goes on, after Back or Show more
+let place = null; // {hash, row}: where the reader of a list goes on, after Back
 
 function usePlace(isLoaded) {
   useEffect(() => {
@@ -157,10 +157,6 @@ export function Devices({ query: { search, show: chosen, subnet, node, sort, des
   const isWhole = loaded.data && !loaded.isStale;
   const gaps = isWhole ? gapsOf(nodes) : [];
   usePlace(isWhole);
-  function showMore() {
-    setQuery({ rows: limit + PAGE });
-    place = { hash: location.hash, row: limit };
-  }
   return html`
     <${Head} title="Devices">
       <${Action} class="primary" run=${() => editEntry({ form: "reservation", title: "Add a reservation" })}>Add reservation<//>
@@ -177,9 +173,8 @@ export function Devices({ query: { search, show: chosen, subnet, node, sort, des
           ${search || subnet || node || show ? "No device matches. " : "No device has a lease or a reservation yet."}
           ${search && html`<a href=${href("devices", search.trim())}>Look up ${plain(search)}</a> in the history and recent decisions.`}
         <//>`}
-      ${isWhole && total > limit && (limit < MAX_ROWS
-        ? html`<button type="button" onClick=${showMore}>Show more</button>`
-        : html`<${Empty}>Search or filter to find the other devices.<//>`)}
+      <${ShowMore} table="devices" limit=${limit} total=${isWhole ? Math.min(total, MAX_ROWS) : 0} onClick=${() => setQuery({ rows: limit + PAGE })} />
+      ${isWhole && total > limit && limit === MAX_ROWS && html`<${Empty}>Search or filter to find the other devices.<//>`}
     <//>
     ${address && html`<${History} key=${address} subject=${address} at=${at} title=${`Who had ${plain(address)}`} />`}
     <div class="tools">
