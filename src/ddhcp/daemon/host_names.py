@@ -81,7 +81,9 @@ class HostFinder:
 class HostNames:
     """Maps leases to host names, matching reservations as the server does."""
 
-    def __init__(self, policy: Policy) -> None:
+    def __init__(self, node: Node) -> None:
+        policy = self.policy = node.config.policy
+        self._node = node
         hosts = policy.hosts
         called = [host for host in hosts.special if host.hostnames]
         self.finder = HostFinder(policy)
@@ -110,25 +112,21 @@ class HostNames:
         """Return the host name reserved for a lease's client, or b""."""
         if not self._has_names:
             return b""
-        if lease.address >= FIRST_SLOT:
-            return self._configured6(lease)
-        host = self._by_address.get(lease.address)
-        if host is not None and host.recognises(lease.identity, lease.chaddr, lease.hostname):
-            return host.hostname
-        host = self.finder.of_lease(lease)
-        return host.hostname if host is not None else b""
+        host = self._host_of_address(lease) or self.finder.of_lease(lease)
+        return b"" if host is None or self._node.clients.is_beside_its_host(lease, host) else host.hostname
 
-    def _configured6(self, lease: StoredLease) -> bytes:
+    def _host_of_address(self, lease: StoredLease) -> Reservation | None:
+        """Return the reservation of a lease's address, unless the lease is another client's, from before that."""
+        if lease.address < FIRST_SLOT:
+            host = self._by_address.get(lease.address)
+            return host if host is not None and host.recognises(lease.identity, lease.chaddr, lease.hostname) else None
         binding = lease.binding6
         host = self._by_address6.get(binding.address)
-        if host is not None and not binding.is_prefix:
-            is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
-            # The lease of a reserved address may be another client's, from before the reservation was made. That is
-            # certain only if the client's MAC address is known, and the reservation matches by MAC or DUID alone.
-            if is_listed or not binding.mac or host.ports or host.hostnames:
-                return host.hostname
-        host = self.finder.of_lease(lease)
-        return host.hostname if host is not None else b""
+        if host is None or binding.is_prefix:
+            return None
+        # Another client is certain only if its MAC address is known, and the reservation matches by MAC or DUID alone.
+        is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
+        return host if is_listed or not binding.mac or host.ports or host.hostnames else None
 
     def of(self, lease: StoredLease) -> bytes:
         """Return the host name of a lease's client: the reserved one, else the one that it sent, else b""."""
@@ -140,13 +138,10 @@ class CurrentHostNames:
 
     def __init__(self, node: Node) -> None:
         self._node = node
-        self._policy = Policy()
-        self._names = HostNames(self._policy)
+        self._names = HostNames(node)
 
     def __call__(self) -> HostNames:
         """Return the lookup, which is rebuilt after an edit."""
-        policy = self._node.config.policy
-        if policy is not self._policy:
-            self._policy = policy
-            self._names = HostNames(policy)
+        if self._names.policy is not self._node.config.policy:
+            self._names = HostNames(self._node)
         return self._names

@@ -9,7 +9,7 @@ from ..core import Node, dotted
 from ..core.clients.subnets.client_policy import ClientPolicy
 from ..core.effects import SendDhcp
 from ..core.formatting import mac_text
-from ..dhcp import DecodeError, Message, format_option, option_name
+from ..dhcp import DecodeError, Kind, Message, format_option, kind_of, option_name
 from ..dhcp import constants as c
 from .logs.event_log import EventLog
 
@@ -38,8 +38,12 @@ def reply_details(request: Message, policy: ClientPolicy, reply: Message) -> Rep
         classes=[each.name for each in policy.classes],
         boot_file=_text(reply.file) or _text(reply.options.get(c.OPT_BOOT_FILE, b"")),
         next_server=dotted(reply.siaddr) if reply.siaddr else None,
-        options="; ".join(f"{option_name(code)} {format_option(code, value)}" for code, value in options),
+        options="; ".join(f"{option_name(code)} {_option_text(code, value)}" for code, value in options),
     )
+
+
+def _option_text(code: int, value: bytes) -> str:
+    return format_option(code, value.rstrip(b"\0") if kind_of(code) is Kind.STRING else value)
 
 
 def _text(value: bytes) -> str | None:

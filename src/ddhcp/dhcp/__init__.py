@@ -15,7 +15,7 @@ from ._fqdn_policy import FqdnPolicy
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
 from ._host_labels import FORBIDDEN_NAMES, host_label
 from ._message import DecodeError, Message, is_unicast, pack_option, read_u32
-from ._option_definitions import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
+from ._option_definitions import OPTIONS, Kind, OptionInfo, kind_of, option_aliases, option_code, option_name
 from ._option_encoding import encode_option
 from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_nak, build_reply
 from ._request import MAX_CLIENT_ID, REASONS, parse_request

@@ -248,3 +248,27 @@ def test_searches_find_what_the_rows_show(lan):
         ("search=0.0.9", [DEVICE, OTHER]), ("search=attic", [DEVICE, OTHER]), ("node=attic", [DEVICE]),
     ):  # fmt: skip
         assert [row["id"] for row in get(lan, f"?{query}")["devices"]] == found, query
+
+
+def test_explain_says_that_each_partner_names_itself_as_the_boot_server(lan):
+    configure(lan, 'dhcp.boot-file = "ipxe.efi"')
+    assert boot(lan, {c.OPT_PARAMETER_LIST: bytes((c.OPT_BOOT_FILE,))})
+    for server in lan.servers:
+        assert "(next-server): the DHCP server that answers." in said(server)
+        assert said(server).count("ipxe.efi") == 2
+        assert "x00" not in said(server)
+
+
+def test_an_address_outside_the_pool_is_compared_with_all_subnets(lan):
+    lan.servers[0].ask("config-merge", toml='subnet = [{ network = "10.9.0.0/24", relays = "10.9.0.1" }]')
+    assert "10.8.0.1 is not in the pool (10.0.0.0/24, 10.9.0.0/24)" in said(lan.servers[0], "10.8.0.1")
+
+
+def test_a_container_is_not_listed_under_the_names_of_its_host(lan):
+    host = dotted(boot(lan, {c.OPT_CLIENT_ID: b"\1" + mac(1)}).yiaddr)
+    guest = dotted(boot(lan, {c.OPT_CLIENT_ID: b"\0box", c.OPT_HOSTNAME: b"box"}).yiaddr)
+    configure(lan, f'reservation = [{{ mac = "{DEVICE}", address = "{host}", hostname = "nas", name = "Storage" }}]')
+    expected = sorted([(host, "nas", "Storage"), (guest, "box", None)])
+    assert [(*row["addresses"], row["hostname"], row["label"]) for row in get(lan)["devices"]] == expected
+    for server in lan.servers:
+        assert [(row["address"], row["hostname"], row["label"]) for row in server.json("leases")["clients"]] == expected

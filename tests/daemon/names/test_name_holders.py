@@ -91,7 +91,7 @@ def test_a_server_forgets_a_guest_but_not_a_device_with_a_lease(path: Path, monk
     node = lan.nodes[0]
     assert lan.client(options={c.OPT_CLIENT_FQDN: b"\1\6laptop"}).boot()
     path.write_text(f"guest c1  {FIRST_MS}\n")
-    leases = LocalLeases(node, HostNames(node.config.policy).configured, lambda: lan.now)
+    leases = LocalLeases(node, HostNames(node).configured, lambda: lan.now)
     exchange = NameExchange(node, leases, lambda memo: None, lambda: True)
     names = collector.NameCollector(node, exchange, lambda work: work(), default_domain="lan", first_use_path=path)
     now = lan.now

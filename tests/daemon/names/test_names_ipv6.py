@@ -46,7 +46,7 @@ class Names:
     def __init__(self, lan: Lan6, number: int) -> None:
         self.lan, node = lan, lan.nodes[number]
         self.sent: list[e.SendMemo] = []
-        leases = LocalLeases(node, HostNames(node.config.policy).configured, lambda: lan.now)
+        leases = LocalLeases(node, HostNames(node).configured, lambda: lan.now)
         self.exchange = NameExchange(node, leases, self.sent.append, lambda: True)
         self.collector = NameCollector(
             node, self.exchange, lambda work: work(), default_domain="lan", first_use_path=None
@@ -55,7 +55,7 @@ class Names:
     def published(self) -> dict[str, str]:
         self.lan.run_for(5)
         self.collector.update(self.lan.now)
-        return {str(ip_address(number)): name.fqdn for number, name in self.collector.names.items()}
+        return {str(ip_address(number)): name.fqdn for number, name in self.collector.table.names.items()}
 
     def answer(self, request: messages.Message) -> messages.NamesReply:
         self.exchange.receive(memo(messages.encode(request, 0)), self.lan.now)

@@ -13,8 +13,10 @@ from ...dhcp import constants as c
 from ...primitives.identifiers import NO_ADDRESS, Address
 from ..clients.subnets.client_policy import ClientPolicy
 from ..ipv6.binding import Binding6
+from ..policy import Reservation
 from ..records import StoredLease
 from ..state.component import Component
+from ..state.relation import OTHER_IDENTIFIER, relation
 from ..wiring import Components
 from .class_samples import deciding_classes, samples
 from .renewal_trial import RenewalTrial
@@ -92,6 +94,13 @@ class ClientInspection(Component):
             if reason not in DENIALS:
                 return ""
         return reason
+
+    def is_beside_its_host(self, lease: StoredLease, host: Reservation) -> bool:
+        """Return whether a lease's client shares the MAC address of a reserved host that has its address."""
+        holder = None if host.address is None else self._leases.binding(host.address)
+        if holder is None or relation(holder, lease.identity, lease.chaddr) is not OTHER_IDENTIFIER:
+            return False
+        return self._subnets.network_at(holder.address) == self._subnets.network_at(lease.address)
 
     def denies_host6(self, client: Binding6, name: bytes) -> bool:
         """Return whether a reservation denies a DHCPv6 client that sends this host name."""

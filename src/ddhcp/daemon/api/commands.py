@@ -47,7 +47,7 @@ from .arguments import (
     int_argument,
 )
 from .failover_commands import declare_peer_down, end_waits, retire_peer
-from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
+from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, outside_text, prefix_argument
 from .host import Host
 from .key_command import rotate_key
 from .lease_list import LeaseList
@@ -463,7 +463,7 @@ class Api:
     def _reserve(self, arguments: Arguments) -> replies.Held:
         address, text = leasable_argument(self._node, arguments)
         if address < FIRST_SLOT and address not in self._pool:
-            raise RequestError(f"{text} is not in the pool {self._pool}")
+            raise RequestError(outside_text(self._node, address))
         if address >= FIRST_SLOT and str(self._node.inspect.slots.prefix_at(address)) != text:
             raise RequestError(f"{text} is in no range or prefix pool; see `ddhcpctl subnets`")
         self._feed(arguments)(e.HoldAddress(address))

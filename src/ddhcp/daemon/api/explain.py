@@ -31,6 +31,7 @@ from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..health.waits import why_reserved_is_withheld, why_withheld
 from ..reply_details import reply_details
 from ..rows import address_text, block_row, holder_text, mac_text, node_text
+from .families import outside_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -144,10 +145,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
             "lease": None,
             "reserved": False,
             "decisions": [_decision_row(*each, now) for each in decisions],
-            "because": [
-                f"{dotted(address)} is not in the pool {pool}: no server leases it, and a client on "
-                "this network that asks for it is refused."
-            ],
+            "because": [f"{outside_text(node, address)}: no server leases it, and a request for it is refused."],
         }
     index = pool.index_of(address)
     inspect = node.inspect
@@ -300,7 +298,7 @@ def describe_request(node: Node, chaddr: bytes) -> list[str]:
     if policy.denied or node.clients.denial_of(chaddr):
         return sentences
     if details.boot_file:
-        server = details.next_server or "none"
+        server = "the DHCP server that answers" if policy.names_itself else details.next_server or "none"
         sentences.append(f"It gets the boot file {details.boot_file}. Its boot server (next-server): {server}.")
     elif (details.vendor_class or "").startswith(_BOOT_VENDORS):
         sentences.append("It wants to boot from the network, but gets no boot file.")

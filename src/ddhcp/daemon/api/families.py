@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 
+from ...console.phrases import listed
 from ...control_protocol.ipv6_subjects import MAX_SUBJECT, read_prefix
 from ...core import Node, dotted
 from ...core.ipv6.prefix import Prefix
@@ -43,6 +44,11 @@ def cursor_text(following: int | None) -> str | None:
     return dotted(following) if following < FIRST_SLOT else f"{following - FIRST_SLOT:x}"
 
 
+def outside_text(node: Node, address: Address) -> str:
+    """Say that an IPv4 address is in none of the subnets, and name those."""
+    return f"{dotted(address)} is not in the pool ({listed(list(map(str, node.subnets.networks())))})"
+
+
 def leasable_argument(node: Node, arguments: Arguments) -> tuple[Address, str]:
     """Return the argument ``address`` as the lease table knows it, an IPv4 address or a slot, and as text."""
     given = prefix_argument(arguments, "address")
@@ -51,7 +57,7 @@ def leasable_argument(node: Node, arguments: Arguments) -> tuple[Address, str]:
             raise RequestError('"address" must be an IP address such as 10.0.0.5 or 2001:db8::5, or an IPv6 prefix')
         address = Address(address_argument(arguments, "address"))
         if address >= FIRST_SLOT:
-            raise RequestError(f"{dotted(address)} is not in the pool {node.subnets.pool}")
+            raise RequestError(outside_text(node, address))
         return address, dotted(address)
     # An address outside the configured ranges has a slot too, and may still have a lease there.
     slot, leasable = node.inspect.slots.find(given) or (slot_of(given.first, given.length), given)

@@ -133,8 +133,17 @@ class ReservationList:
 
     def label_of_lease(self, row: client_ids.Row) -> str | None:
         """Return the label of a lease's device: that for its client identifier, its MAC address, or else its name."""
-        label = next(filter(None, map(label_in, self._by_identifier(row))), None) or self.label_of(_mac_of(row))
+        label = next(filter(None, map(label_in, self._by_identifier(row))), None) or self._label_by_mac(row)
         return label or next(filter(None, map(self._label_of_host, self._by_name(row))), None)
+
+    def _label_by_mac(self, row: client_ids.Row) -> str | None:
+        """Return the label of a lease's MAC address, unless the client is a container on the labelled host."""
+        mac = _mac_of(row)
+        label = self.label_of(mac)
+        address = read_ipv4(row["address"]) if label else None
+        lease = self._node.inspect.record(Address(int(address))) if address else None
+        hosts = self._node.config.policy.hosts.with_mac(mac)
+        return None if lease and any(self._node.clients.is_beside_its_host(lease, host) for host in hosts) else label
 
     def _by_identifier(self, row: client_ids.Row) -> Sequence[Reservation]:
         # Any reservation by identifier is among the ``special`` ones. Without those, skip the costly lookup.

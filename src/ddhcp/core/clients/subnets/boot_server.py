@@ -8,8 +8,8 @@ from ....dhcp import constants as c
 from ...definitions.profile import literal_address
 
 
-def default_boot_server(boot_file: bytes, server_name: bytes, options: Mapping[int, bytes], own: int) -> int:
-    """Return the boot server of a client with these boot fields and options, or 0. ``own``: this node's address.
+def default_boot_server(boot_file: bytes, server_name: bytes, options: Mapping[int, bytes]) -> int | None:
+    """Return the boot server of a client with these boot fields and options, or 0. None is this node.
 
     A named TFTP server is used if its name is a literal address. If no server is named at all, this node is assumed to
     have the ``boot_file``.
@@ -18,7 +18,7 @@ def default_boot_server(boot_file: bytes, server_name: bytes, options: Mapping[i
         return 0
     if named := options.get(c.OPT_TFTP_SERVER) or server_name:
         return literal_address(named)
-    return own if boot_file and c.OPT_TFTP_SERVERS not in options else 0
+    return None if boot_file and c.OPT_TFTP_SERVERS not in options else 0
 
 
 def needs_boot_server(boot_file: bytes, options: Mapping[int, bytes]) -> bool:

@@ -75,6 +75,7 @@ class ClientPolicy:
     t1_s: int
     t2_s: int
     classes: tuple[ClientClass, ...] = ()
+    names_itself: bool = False  # as ``next_server``, since none is configured
 
     def lease_time_s(self, wanted: int | None) -> int:
         """Return the lease time for a client that requests ``wanted`` seconds."""
@@ -348,7 +349,7 @@ class PolicyResolver(Component):
         source = own_address(link, network)
         boot_file = _boot_field(layers, "boot_file")
         server_name = _boot_field(layers, "server_name")
-        boot_server = default_boot_server(boot_file, server_name, options, source)
+        next_server = most_specific(layers, "next_server", default_boot_server(boot_file, server_name, options))
         return ClientPolicy(
             link=link,
             scope=scope,
@@ -360,7 +361,7 @@ class PolicyResolver(Component):
             lease_s=lease_s,
             min_s=min(lease_s, most_specific(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
             max_s=max(lease_s, most_specific(layers, "max_lease_s", None) or 0),
-            next_server=most_specific(layers, "next_server", boot_server) or 0,
+            next_server=source if next_server is None else next_server,
             boot_file=boot_file,
             server_name=server_name,
             broadcast=next((x.broadcast for x in reversed(layers) if x.broadcast is not None), Broadcast.AS_ASKED),
@@ -372,6 +373,7 @@ class PolicyResolver(Component):
             t1_s=most_specific(layers, "renewal_time_s", None) or 0,
             t2_s=most_specific(layers, "rebinding_time_s", None) or 0,
             classes=classes,
+            names_itself=next_server is None,
         )
 
 
