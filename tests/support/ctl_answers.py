@@ -74,6 +74,7 @@ ANSWERS: dict[str, Any] = {
         "shared": [],
         "held": [],
         "held6": [],
+        "denied": [],
         "next": None,
     },
     "reserve": {"held": ["10.0.0.5"]},
