@@ -170,3 +170,19 @@ def test_a_reserved_host_that_asks_while_both_servers_start_gets_its_address():
         lan.client_sends(number, message(c.DISCOVER, 900))
     lan.run_for(20)
     assert {answer.message.yiaddr for answer in lan.answers} == {address}
+
+
+def test_a_rebind_that_was_left_to_a_differing_partner_in_vain_gets_a_nak_before_the_lease_ends():
+    lan = VirtualLan()
+    (client,) = lan.arrive(1, at=0)
+    address = lan.held[client]
+    for number, node in enumerate(lan.nodes):
+        lan.feed(number, e.Reconfigure(replace(node.config, policy=reserving((500 + number, address)))))
+    rebind = Message(ciaddr=address, chaddr=mac(client).ljust(16, b"\0"))
+    rebind.options[c.OPT_MESSAGE_TYPE] = bytes((c.REQUEST,))
+    lan.run_for(0.9 * LEASE_S)
+    lan.answers.clear()
+    for expected in ([], [c.NAK]):
+        lan.client_sends(1, rebind)
+        lan.run_for(3)
+        assert [each.message.message_type for each in lan.answers] == expected

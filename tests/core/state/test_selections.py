@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ddhcp.core.clients.admission.last_offers import LastOffers
 from ddhcp.core.state.decision_log import MAX_CLIENTS, Decisions
 from ddhcp.core.state.selections import DISCOVERED_WITHIN_S
 
@@ -38,3 +39,10 @@ def test_the_table_of_selections_is_limited() -> None:
         decisions.note(number.to_bytes(16, "big"), 0.0, "DISCOVER", "offered")
     assert not decisions.selections.of(CLIENT).is_heard(0.0)
     assert decisions.selections.of((1).to_bytes(16, "big")).is_heard(0.0)
+
+
+def test_a_server_stops_offering_last_when_an_unknown_client_selects_it() -> None:
+    last_offers = LastOffers()
+    last_offers.on_loss()
+    last_offers.on_self_selected(Decisions().selections.of(CLIENT), 0.0)
+    assert not last_offers.take()
