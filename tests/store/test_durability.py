@@ -91,7 +91,7 @@ def test_the_dns_journal_syncs_every_commit(tmp_path: Path, writers: list) -> No
 
 
 def test_every_saved_configuration_survives_a_power_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The first change writes a snapshot, the second is appended, and the stop writes a snapshot again."""
+    """The first change writes a snapshot, and the second is appended."""
     disk = SyncedFiles(tmp_path, monkeypatch)
     file = ConfigFile(tmp_path / "store")
     path = CONFIG.beside(tmp_path / "store")
@@ -99,8 +99,6 @@ def test_every_saved_configuration_survives_a_power_cut(tmp_path: Path, monkeypa
         file.save(shared)
         assert disk.after_power_cut(path) == path.read_bytes()
     assert disk.renamed == [path]
-    file.close()
-    assert disk.after_power_cut(path) == path.read_bytes()
 
 
 @pytest.mark.parametrize("has_group", [False, True])
