@@ -101,6 +101,11 @@ class DhcpClient(LeaseClient[ServerReply]):
         if self.address:
             self.begin(ClientState.RENEWING, now)
 
+    def rebind(self, now: float) -> None:
+        """Rebind the lease now instead of at T2. Does nothing without a lease."""
+        if self.address:
+            self.begin(ClientState.REBINDING, now)
+
     def release(self, now: float) -> None:
         address = self.address
         super().release(now)
