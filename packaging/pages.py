@@ -96,7 +96,7 @@ def settings_page() -> str:
 def _setting_lines(setting: Setting[object]) -> list[str]:
     flags = f" Flags: {', '.join(setting.flags)}." if setting.flags else ""
     restart = " Needs a restart." if needs_restart(setting) else ""
-    text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}.{flags}{restart}"
+    text = f"{setting.help}. Value: {setting.kind.description}. Default: {default_of(setting)}.{flags}{restart}"
     return [".TP", f".B {_roff(setting.name)}", _roff(text)]
 
 
