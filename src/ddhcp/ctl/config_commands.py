@@ -14,6 +14,7 @@ from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, TypeVar
 
 from ..console.output import showing_wait
+from ..console.phrases import counted
 from ..control_protocol import commands
 from ..control_protocol.commands import Command
 from ..control_protocol.protocol import MAX_REQUEST
@@ -205,10 +206,8 @@ def show(daemon: Daemon, options: argparse.Namespace) -> Printed:
         print("# Shared ddhcp configuration. Restore it with: ddhcpctl config apply --prune FILE\n")
         print(reply["toml"], end="")
         if reply["local_only"]:
-            print(
-                f"ddhcpctl: {reply['local_only']} DHCP setting(s) of this server's own file or flags are not shared; "
-                "--effective includes them", file=sys.stderr,
-            )  # fmt: skip
+            own = counted(reply["local_only"], "DHCP setting") + " of this server's own file or flags"
+            print(f"ddhcpctl: not shared, and shown only with --effective: {own}", file=sys.stderr)
     return reply
 
 
