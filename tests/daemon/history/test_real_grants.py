@@ -242,6 +242,24 @@ def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_l
     assert ends_at - 3 <= ended_at <= ends_at + HOUR_S + 3
 
 
+def test_an_older_ack_does_not_end_a_lease_that_was_renewed_in_a_cut_before_a_crash(site):
+    lan = site(2, HOUR_S)
+    lan.lease(1, at=1)
+    lan.run_for(HOUR_S / 2)
+    known_at = lan.prolong(1)
+    lan.run_for(HOUR_S / 2 - 20)
+    lan.partition()
+    lan.run_for(20)
+    lan.prolong(1)
+    lan.run_for(100)
+    lan.crash(0)
+    lan.start(0)
+    lan.run_for(500)
+    lan.partition(False)
+    lan.run_for(known_at + HOUR_S + 300 - lan.time())
+    assert [lan.periods(number, 1, fields=("ended_at",))[-1] for number in (0, 1)] == [None, None]
+
+
 def test_renewals_beside_a_dead_partner_add_no_periods(site):
     lan = site(2, lease_s=HOUR_S)
     lan.lease(1, at=0)
