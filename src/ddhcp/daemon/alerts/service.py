@@ -78,7 +78,8 @@ class Alerts:
         self._file_error = ""
         self._delay_s = 0.0
         self._look_at = math.inf
-        self._is_sending = self._is_testing = self._is_saving = self._is_unsaved = False
+        self._under_way: set[str] = set()  # the kinds of delivery: "alerts", "test"
+        self._is_saving = self._is_unsaved = False
 
     def configure(self, settings: Settings) -> None:
         """Apply the settings, and read the URLs again."""
@@ -109,7 +110,7 @@ class Alerts:
     @property
     def is_busy(self) -> bool:
         """Whether a message or its outcome is under way. A stop waits for that, or the next start would repeat it."""
-        return self._is_sending or self._is_saving
+        return "alerts" in self._under_way or self._is_saving
 
     @property
     def urls(self) -> list[str]:
@@ -201,7 +202,7 @@ class Alerts:
         return {each.subject for each in alerts} - {label(peer) for peer in inspect.known_peers(now)}
 
     def _send(self, now: float) -> None:
-        if self._is_sending:
+        if "alerts" in self._under_way:
             return
         batches: dict[Destination, list[Alert]] = {}
         jobs: list[Job] = []
@@ -214,37 +215,31 @@ class Alerts:
                 has_findings = any(alert.name != NEW_DEVICE for alert in due)
                 impact = self._health.status(shared=True)["devices"]["text"] if has_findings else ""
                 jobs.append((destination.url, with_impact_and_link(message, self._dashboard(), impact)))
-
-        def done(errors: list[str] | Exception) -> None:
-            self._is_sending = False
-            self._on_results(batches, errors)
-
         if jobs:
-            running = self._run_in_thread(partial(deliver, jobs))
-            self._is_sending = True
-            running.then(done)
+            self._deliver("alerts", jobs, batches)
 
     def send_test(self) -> Deferred[dict[str, str]]:
         """Send a test message to each URL. The result has an error or "" by label. Raises :class:`RequestError`."""
-        if self._is_testing:
+        if "test" in self._under_way:
             raise RequestError("a test message is being sent; try again in a moment", "conflict")
         self._read_urls()
         if self._file_error:
             raise RequestError(self._file_error)
         destinations = self._destinations
         message = with_impact_and_link(trial_message(self._node.config.name), self._dashboard())
-
-        def done(errors: list[str] | Exception) -> None:
-            self._is_testing = False
-            self._on_results({each: [] for each in destinations}, errors)
-
-        running = self._run_in_thread(partial(deliver, [(each.url, message) for each in destinations]))
-        self._is_testing = True
-        running.then(done)
+        jobs: list[Job] = [(each.url, message) for each in destinations]
+        running = self._deliver("test", jobs, {each: [] for each in destinations})
         labels = [destination.label for destination in destinations]
         return running.map(lambda errors: dict(zip(labels, errors, strict=True)))
 
-    def _on_results(self, batches: Mapping[Destination, list[Alert]], errors: list[str] | Exception) -> None:
+    def _deliver(self, kind: str, jobs: list[Job], batches: Mapping[Destination, list[Alert]]) -> Deferred[list[str]]:
+        running = self._run_in_thread(partial(deliver, jobs))
+        self._under_way.add(kind)
+        running.then(partial(self._finish, kind, batches))
+        return running
+
+    def _finish(self, kind: str, batches: Mapping[Destination, list[Alert]], errors: list[str] | Exception) -> None:
+        self._under_way.discard(kind)
         if isinstance(errors, Exception):
             raise errors
         for (destination, alerts), error in zip(batches.items(), errors, strict=True):

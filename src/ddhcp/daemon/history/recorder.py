@@ -206,8 +206,7 @@ class HistoryRecorder:
     def with_shortened_end(self, row: HistoryRow) -> HistoryRow:
         """Close a period whose shortened lease has run out. Its end is recorded only when the address is given up."""
         lease = self._lease_of(row.address, row.mac)
-        ack = self._node.inspect.last_ack(lease) if lease else None
-        ends_at = self._node.inspect.client_end(lease, self._clock()) if lease and _is_shortened(lease, ack) else None
+        ends_at = self._node.inspect.client_end(lease, self._clock()) if lease and self._is_shortened(lease) else None
         if ends_at is None or ends_at > self._clock():
             return row
         ended_at = ends_at + time.time() - self._clock()
@@ -272,11 +271,16 @@ class HistoryRecorder:
         if ends_at <= now:
             # If the address was held for longer, a partner may have renewed the lease before a crash, or in a cut.
             is_on_time = now <= acked_at + with_margin_s(ends_at - acked_at) + 2 * ROUNDING_S
-            if is_on_time or (_is_shortened(lease, ack) and acked_at > self.missed_partner_at):
+            if is_on_time or (self._is_shortened(lease) and acked_at > self.missed_partner_at):
                 return [ending(ends_at, is_exact=lease.state == "expired")]
         if lease.state == "kept":  # the replicas have yet to agree that no grant has followed
             return []
         return [ending(now, is_exact=ack is not None and lease.state == "released")]
+
+    def _is_shortened(self, lease: StoredLease) -> bool:
+        """Return whether the last known ACK was for less than the term. A full one may have had unwritten renewals."""
+        acked_at, ends_at = self._node.inspect.last_ack(lease) or (0.0, math.inf)
+        return ends_at - acked_at < lease.term_s - ROUNDING_S
 
     def _may_run_elsewhere(self, address: Address) -> bool:
         """Return whether an address that is free here may be leased: each side of a cut serves a reserved host."""
@@ -324,11 +328,6 @@ class HistoryRecorder:
             return lease.chaddr[:ETHERNET_SIZE]
         held = self._node.inspect.slots.binding(lease)
         return holder_key(held.mac, held.address, held.length, held.duid)
-
-
-def _is_shortened(lease: StoredLease, ack: tuple[float, float] | None) -> bool:
-    """Return whether the last known ACK was for less than the term. A full one may have had unwritten renewals."""
-    return ack is not None and ack[1] - ack[0] < lease.term_s - ROUNDING_S
 
 
 def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[Address, bytes]:
