@@ -10,7 +10,7 @@ import re
 from ipaddress import IPv4Address, IPv6Address
 
 from ..core.policy import OWN_OPTIONS
-from ..dhcp import OPTIONS, Kind, encode_option, option_code
+from ..dhcp import Kind, encode_option, kind_of, option_code
 from ..dhcp import constants as c
 from .rules import Rule, Suboption
 
@@ -55,12 +55,6 @@ def code_of(name: str) -> int:
     name = re.sub(r"^(?:option|unknown)-(?=[0-9]+$)", "", name)
     code = _NAMES.get(name.lower())
     return code if code is not None else option_code(name)
-
-
-def kind_of(code: int) -> Kind:
-    """Return the type of a standard DHCP option."""
-    info = OPTIONS.get(code)
-    return info.kind if info is not None else Kind.BYTES
 
 
 def encode(code: int, values: list[str]) -> bytes:

@@ -12,11 +12,11 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from ..control_protocol.options import encode_given
-from ..dhcp import OPTIONS, Kind, format_option, option_name, unambiguous
+from ..dhcp import OPTIONS, Kind, format_option, kind_of, option_name, unambiguous
 from ..settings.option_match import ANY, ANY_BYTE
 from ..settings.options import option_key
 from .conditions import Atom, Test
-from .options import LISTS, NUMBERS, kind_of
+from .options import LISTS, NUMBERS
 from .rules import (
     BOOT_FILE,
     BROADCAST,

@@ -14,7 +14,6 @@ from typing import TypeVar
 
 from ..console.errors import SettingsError, StartError
 from ..console.phrases import printable
-from .bounded_read import read_bounded
 from .dhcp import RESERVATION
 from .families import read_fields
 from .line_numbers import line_of, lines_of_keys
@@ -22,7 +21,7 @@ from .options import MAX_OPTIONS, OptionTable, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
 from .setting import Entries, Entry, Problem, Setting, Settings, problems_of
 from .suggestions import misplaced_setting_hint, unknown_key_message
-from .text_files import NotText, decode
+from .text_files import NotText, decode, read_bounded
 from .toml_limits import FILE, Size, TooLarge, check_limits
 from .toml_syntax import syntax_hint
 from .value_types import BadValue, Place, excerpt, toml_key

@@ -1,13 +1,26 @@
-"""Turn the bytes of a file that a user has written into text."""
+"""Read a file that a user has written, and turn its bytes into text."""
 
 from __future__ import annotations
 
 import io
 import json
+from pathlib import Path
 
 
 class NotText(ValueError):
     """A file is in no Unicode encoding. The message has the line and the cure, and is to follow "FILE:"."""
+
+
+def read_bounded(path: Path, max_bytes: int) -> bytes:
+    """Return a file's contents. Raises ValueError with a one-line message if it is unreadable or too large."""
+    try:
+        with path.open("rb") as file:
+            data = file.read(max_bytes + 1)
+    except OSError as error:
+        raise ValueError(f"{path}: {error.strerror}; check the path and its permissions") from None
+    if len(data) > max_bytes:
+        raise ValueError(f"{path} is larger than {max_bytes >> 20} MiB; is it the right file?")
+    return data
 
 
 def decode(data: bytes, errors: str = "strict") -> str:

@@ -24,7 +24,7 @@ from ..daemon.core_config import node_name
 from ..daemon.process.swarm_keys import key_files, signing_secret
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, schema
-from ..settings.bounded_read import read_bounded
+from ..settings.text_files import read_bounded
 from ..store import stored_files
 from ..store.backup import copy_database
 from ..system.durable_files import replacing

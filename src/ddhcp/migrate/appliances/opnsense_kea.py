@@ -10,10 +10,11 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv4Network
 
 from ...dhcp import constants as c
+from ...dhcp import kind_of
 from ..conditions import ALWAYS, Test
 from ..kea.options import octets
 from ..model import Host, Pool, Subnet
-from ..options import RAW, code_of, encode, encode_typed, kind_of, option_rule
+from ..options import RAW, code_of, encode, encode_typed, option_rule
 from ..report import Severity
 from ..rules import NEXT_SERVER, AlwaysSend, Rule, restrict
 from .context import DYNAMIC_DNS, Context

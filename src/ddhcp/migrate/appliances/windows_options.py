@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from ...dhcp import Kind
+from ...dhcp import Kind, kind_of
 from ...dhcp import constants as c
 from ..conditions import (
     ALWAYS,
@@ -25,7 +25,7 @@ from ..conditions import (
     suboption_field,
 )
 from ..isc import scopes
-from ..options import RAW, encode, encode_typed, kind_of, option_rule
+from ..options import RAW, encode, encode_typed, option_rule
 from ..report import Severity
 from ..rules import BOOT_FILE, NEXT_SERVER, UNSET, Parameters, Rule, encapsulate, first_set, restrict
 from .context import Context

@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 from ipaddress import IPv4Address
 
-from ...dhcp import Kind
+from ...dhcp import Kind, kind_of
 from ...dhcp import constants as c
-from ..options import SIP_SERVERS, encode, is_address, kind_of, parse_hex
+from ..options import SIP_SERVERS, encode, is_address, parse_hex
 from .syntax import Quoted, duration_s
 
 # The options that are text whatever their value looks like.

@@ -20,10 +20,10 @@ from ipaddress import IPv4Address
 from itertools import cycle
 from typing import NamedTuple
 
-from ...dhcp import BY_ENTERPRISE, Kind
+from ...dhcp import BY_ENTERPRISE, Kind, kind_of
 from ...dhcp import constants as c
 from ..conditions import suboption_field
-from ..options import MAX_BYTES, RAW, code_of, encode, encode_typed, kind_of, option_rule, parse_hex
+from ..options import MAX_BYTES, RAW, code_of, encode, encode_typed, option_rule, parse_hex
 from ..rules import UNSET, Parameters, Rule, Suboption, combine, encapsulate, first_set, spaces_of
 from .syntax import Quoted, Statement
 

@@ -12,6 +12,7 @@ import re
 from dataclasses import dataclass, field, replace
 
 from ...dhcp import constants as c
+from ...dhcp import kind_of
 from ..conditions import ALWAYS
 from ..ipv6.options import Format, fields
 from ..options import (
@@ -20,7 +21,6 @@ from ..options import (
     code_of,
     encode,
     encode_typed,
-    kind_of,
     option_rule,
     parse_hex,
 )  # fmt: skip
