@@ -50,7 +50,6 @@ NOT_RUN = {
     "make deb COMPILE_FOR=all": CI_BEFORE,
     "make wheel": "built before the tests; tests/packaging installs the result",
     "./network-test demo": "tests/testbed/test_demo.py checks each step",
-    "make docs": "tests/test_documents.py checks that the generated pages are current",
     "make bench": f"{TOO_SLOW}tests/bench",
     "make performance": "it rewrites a page from benchmark results; tests/bench/test_document.py",
     'make bench BENCH_ARGS="--runs 9 --minutes 40"': f"{TOO_SLOW}tests/bench",
