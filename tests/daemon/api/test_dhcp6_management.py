@@ -10,6 +10,7 @@ import os
 import re
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
+from unittest.mock import Mock
 
 import jsonschema_rs
 import pytest
@@ -21,6 +22,7 @@ from ddhcp.core.events import ClientLink6Up, DhcpReceived
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Network, Policy, PrefixPool, Profile, Reservation
 from ddhcp.core.pool import FIRST_SLOT
+from ddhcp.core.state.blocks import BlockState
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.http.routes import ENDPOINTS, PREFIX
@@ -260,6 +262,17 @@ def test_explain_gives_the_wait_of_a_reserved_prefix_that_a_missing_partner_may_
     withheld = {name for name in hosts if "are withheld for another" in unwrapped(lan.servers[0].ctl("explain", name))}
     assert withheld
     assert withheld == {name for name, router in routers.items() if router.boot() != [str(hosts[name])]}
+
+
+@pytest.mark.parametrize(("state", "has_owner"), [(BlockState.OURS, True), (BlockState.CLAIMING, False)])
+def test_explain_in_a_mesh_names_a_blocks_owner_only_after_the_claim(lan, monkeypatch, state, has_owner):
+    inspect = lan.nodes[0].inspect
+    block_at = inspect.block_at
+    mesh = Mock(wraps=inspect, shares_pool=True, slots=inspect.slots, forecast=inspect.forecast, waits=inspect.waits)
+    mesh.block_at = lambda *arguments: replace(block_at(*arguments), state=state)
+    monkeypatch.setattr(lan.nodes[0], "inspect", mesh)
+    (held,) = lan.laptop.held
+    assert ("Its block belongs to" in unwrapped(lan.servers[0].ctl("explain", held))) is has_owner
 
 
 def test_explain_says_why_an_address_has_no_lease(lan):

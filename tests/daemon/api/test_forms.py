@@ -135,6 +135,7 @@ def test_bad_input_names_its_field_and_changes_nothing(cluster, request_, messag
         ({"sends": {"client-architecture": "7, 9"}}, "client-architecture = [7, 9]"),
         ({"name": "[IoT] Plug"}, 'name = "[IoT] Plug"'),
         ({"name": '"Big" TV'}, r'name = "\"Big\" TV"'),
+        ({"name": "' 80s '"}, "name = \"' 80s '\""),
         ({"name": '"Big"'}, r'name = "\"Big\""'),
     ],
 )

@@ -152,6 +152,7 @@ def test_a_rotated_file_is_followed(tmp_path: Path) -> None:
     log.write(logging.INFO, "before")
     path.rename(tmp_path / "log.1")
     log.reopen()
+    assert path.exists(), "a quiet server must let go of the rotated file too"
     log.write(logging.INFO, "after")
     handler.close()
     assert json.loads((tmp_path / "log.1").read_text())["event"] == "before"

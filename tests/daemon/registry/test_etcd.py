@@ -230,6 +230,16 @@ def test_a_stored_claim_of_version_0_2_is_migrated(etcd: Etcd, pool: Pool) -> No
 
 
 @pytest.mark.slow
+def test_former_keys_are_sought_only_at_the_first_request(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
+    calls = []
+    monkeypatch.setattr("ddhcp.daemon.registry.session.migrate_claims", lambda *_: calls.append(None))
+    session = Session(etcd, POOL, FIRST)
+    for number in (1, 2):
+        session.handle(AskRegistry(number, 60))
+    assert len(calls) == 1
+
+
+@pytest.mark.slow
 def test_a_former_key_does_not_replace_a_later_claim(etcd: Etcd) -> None:
     owner = Session(etcd, POOL, SECOND)
     owner.handle(AskRegistry(1, 60, ((1, NOBODY),)))

@@ -81,6 +81,17 @@ def test_the_later_edit_of_one_field_wins_and_the_other_fields_hold() -> None:
     assert "the edit on roof-west lost to the one on yard" in cluster.problems(2)["config-conflict"]
 
 
+def test_a_resolved_conflict_does_not_return_with_concurrent_edits_of_different_fields() -> None:
+    cluster = after_split([f'{SUBNET}lease-time = "2h"'], [f'{SUBNET}lease-time = "3h"'])
+    cluster.run(0, "config-merge", toml=f'{SUBNET}lease-time = "4h"')
+    cluster.isolate(2)
+    cluster.run(0, "config-merge", toml=SUBNET + SMALLER)
+    cluster.run(2, "config-merge", toml=SUBNET + NTP)
+    cluster.isolate(None)
+    pass_time(cluster, 60)
+    assert not any("config-conflict" in cluster.problems(node) for node in range(3))
+
+
 def test_the_later_edit_wins_whole_if_the_combination_is_invalid() -> None:
     cluster = after_split([f'{SUBNET}min-lease-time = "2m"'], [SUBNET + NTP, f'{SUBNET}max-lease-time = "1m"'])
     assert "min-lease-time" not in shown(cluster)

@@ -101,3 +101,14 @@ def test_a_reservation_whose_class_was_removed_meanwhile_can_be_labelled(cluster
     pass_time(cluster, 90)
     assert "no class" in inactive(cluster)[f"reservation {PRINTER}"]
     assert cluster.run(0, "reserve-host", mac=PRINTER, label="Floor 1: printer")["counts"]["changed"] == 1
+
+
+def test_an_edit_that_breaks_a_reservation_does_not_blame_the_devices_reservation_in_another_subnet():
+    first = f'reservation = [{{ mac = "{PRINTER}", address = "10.7.0.21" }}]'
+    elsewhere = f'{{ mac = ["{PHONE}", "{PRINTER}"], address = "10.8.0.21" }}'
+    rival = '{ mac = "02:00:00:00:00:00", address = "10.7.0.21" }'
+    subnets = 'subnet = [{ network = "10.7.0.0/24" }, { network = "10.8.0.0/24" }]\n'
+    with ServedCluster() as cluster:
+        cluster.run(0, "config-apply", toml=subnets + first)
+        with pytest.raises(RequestError, match=r"10\.7\.0\.21 is taken"):
+            cluster.run(0, "config-merge", toml=f"reservation = [{elsewhere}, {rival}]")

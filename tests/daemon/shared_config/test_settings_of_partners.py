@@ -114,6 +114,14 @@ def test_a_file_that_overrides_a_shared_value_is_reported_on_all_servers(lan):
     assert said(lan).startswith("The shared options.dns-servers is overridden at cellar.")
 
 
+def test_only_the_fields_and_options_that_a_file_changes_in_a_subnet_are_named(lan):
+    subnet = '[[subnet]]\nnetwork = "10.7.0.0/24"\noptions.domain-name = "lan"\n'
+    reload(lan.servers[1], subnet + 'lease-time = "2h"\noptions.ntp-servers = "10.7.0.1"')
+    lan.servers[0].ask("config-merge", toml=subnet + 'lease-time = "3h"')
+    said(lan)
+    assert lan.servers[1].shared_config.inactive() == {"subnet 10.7.0.0/24": "the local file sets lease-time"}
+
+
 def test_a_server_that_is_no_gateway_may_override_this_server(lan):
     reload(lan.servers[1], 'options.dns-servers = "10.0.0.53"')
     lan.servers[0].ask("config-set", values={"dns-servers": "this-server"})
