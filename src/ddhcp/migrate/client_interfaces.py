@@ -9,29 +9,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from fnmatch import fnmatchcase
 from ipaddress import IPv4Network, IPv6Network
-from typing import Generic, Protocol, TypeVar
+from typing import Generic
 
 from ..settings.schema import MAX_CLIENT_INTERFACES
-from .host_network import HostNetwork
-from .model import ImportModel, Subnet, Subnet6
+from .host_network import HostNetwork, matches_interface
+from .model import Family, ImportModel, S, Subnet, Subnet6
 from .report import Location, Severity
 from .toml_values import Table
 from .validation import is_servable
 
 _NAME = re.compile(r"\w[\w.@+-]{0,14}", re.ASCII)
-
-
-S = TypeVar("S", Subnet, Subnet6)
-
-
-class _Family(Protocol[S]):
-    """The fields that ``ImportModel`` (for DHCPv4) and its part ``Dhcp6`` have in common."""
-
-    subnets: list[S]
-    interfaces: list[str]
-    excluded_interfaces: list[str]
 
 
 class _Interfaces(Generic[S]):
@@ -43,12 +31,12 @@ class _Interfaces(Generic[S]):
 
     def __init__(
         self, model: ImportModel, host_network: HostNetwork, subnets: list[S], wanted: Sequence[str], *,
-        imported: _Family[S], local_interfaces: list[str],
+        imported: Family[S], local_interfaces: list[str],
     ) -> None:  # fmt: skip
         self._model = model
         self._host_network = host_network
         self._local_interfaces = local_interfaces
-        self._imported: _Family[S] = imported
+        self._imported: Family[S] = imported
         self._subnets_by_link: dict[str, list[S]] = {}
         for subnet in imported.subnets:
             self._subnets_by_link.setdefault(subnet.link, []).append(subnet)
@@ -80,11 +68,11 @@ class _Interfaces(Generic[S]):
     def _choose(self, attached: dict[S, str]) -> list[str]:
         """Return the interfaces to listen on. ``attached`` has each served subnet's interface, or ""."""
         old_patterns = self._imported.interfaces  # where the old server listened; may contain wildcards
-        matching_here: list[str] = [name for name in self._local_interfaces if _matches(name, old_patterns)]
+        matching_here: list[str] = [name for name in self._local_interfaces if matches_interface(name, old_patterns)]
         names = [name for name in attached.values() if name]
         # The old server's list restricts the choice, unless the files are from a machine with other interface names.
         if set(names) & set(matching_here):
-            names = [name for name in names if _matches(name, old_patterns)]
+            names = [name for name in names if matches_interface(name, old_patterns)]
         has_relayed_subnet = not all(attached.values())
         if has_relayed_subnet:
             names += self._for_relayed_requests(matching_here, has_attached_subnet=bool(names))
@@ -109,7 +97,7 @@ class _Interfaces(Generic[S]):
             if not _NAME.fullmatch(name) or len(chosen) >= MAX_CLIENT_INTERFACES:
                 cause = f"not an interface name, or beyond the limit of {MAX_CLIENT_INTERFACES} interfaces"
                 self._model.note(Location(""), name, cause, Severity.SERVICE)
-            elif not _matches(name, self._imported.excluded_interfaces):
+            elif not matches_interface(name, self._imported.excluded_interfaces):
                 chosen.append(name)
         return chosen
 
@@ -193,7 +181,3 @@ class ClientInterfaces6(_Interfaces[Subnet6]):
         if name in self.interfaces and not is_evident_from_address:
             table["interface"] = name
         return table
-
-
-def _matches(name: str, patterns: list[str]) -> bool:
-    return any(fnmatchcase(name, pattern) for pattern in patterns)

@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 import shlex
 
-from ..settings.names import MAX_SERVERS, parse_server
-from ..settings.value_types import BadValue
+from ..settings.names import MAX_SERVERS, join_address, parse_server
 from .model import NO_EQUIVALENT, ImportModel, Zone
+from .options import accepts
 from .report import Severity
 from .toml_values import Table, duration
 
@@ -28,7 +28,7 @@ def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
     servers: dict[str, None] = {}  # an ordered set
     key_name = next((zone.key for zone in ddns.zones if zone.key), "")
     for zone in ddns.zones:
-        if len(servers) < MAX_SERVERS and _has_valid_server(zone):
+        if len(servers) < MAX_SERVERS and accepts(parse_server, _endpoint(zone)):
             servers[_endpoint(zone)] = None
         if zone.key != key_name or _endpoint(zone) not in servers:
             cause = f"dynamic DNS uses one TSIG key and up to {MAX_SERVERS} servers; check that they cover this zone"
@@ -53,15 +53,6 @@ def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
     return table, ""
 
 
-def _has_valid_server(zone: Zone) -> bool:
-    try:
-        parse_server(_endpoint(zone))
-    except BadValue:
-        return False
-    return True
-
-
 def _endpoint(zone: Zone) -> str:
     """Format a zone's DNS server for ``ddns.servers``, with its port unless that is 53."""
-    host = f"[{zone.server}]" if ":" in zone.server else zone.server
-    return f"{host}:{zone.port}" if zone.port not in (None, 53) else zone.server
+    return zone.server if zone.port is None or zone.port == 53 else join_address(zone.server, zone.port)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import socket
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from fnmatch import fnmatchcase
 from functools import cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
 from pathlib import Path
@@ -103,6 +104,11 @@ class HostNetwork:
     def of_interface(self, name: str) -> IPv4Interface | None:
         """Return the address of an interface."""
         return next((address for interface, address in self._all if interface == name), None)
+
+
+def matches_interface(name: str, patterns: list[str]) -> bool:
+    """Return whether a list of the old server's interfaces, which may have wildcards, includes this one."""
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
 def local_host_network() -> HostNetwork:

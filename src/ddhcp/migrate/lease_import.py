@@ -26,7 +26,7 @@ from ..dhcp import constants as c
 from ..primitives.identifiers import Address, BlockIndex, ScopeNumber
 from ..store.database import SqliteStore
 from ..system.clock import boot_time, wall_minus_boot
-from .ipv6.leases import record, stored_slot
+from .ipv6.leases import record
 from .model import Lease, Lease6
 from .rules import INFINITE_S
 
@@ -64,7 +64,7 @@ def import_leases(
     wall_offset = wall_minus_boot()
     families = (
         (_row(lease, config, *_state(lease, now, wall_offset)) for lease in leases),
-        (_row6(lease, config, *_state(lease, now, wall_offset)) for lease in leases6),
+        (record(lease, config.policy.slots, *_state(lease, now, wall_offset)) for lease in leases6),
     )
     store = SqliteStore(path, config.pool.including(config.policy.slot_spans()))
     try:
@@ -149,12 +149,6 @@ def _state(lease: Lease | Lease6, now: float, wall_offset: float) -> tuple[str, 
     if lease.is_declined:
         return "declined", ends_at
     return "leased" if ends_at > now else "expired", ends_at
-
-
-def _row6(lease: Lease6, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:
-    """Convert a DHCPv6 lease. Its *slot* is the number that stands for its address in the lease table."""
-    slot = stored_slot(lease, config.policy.slots)
-    return None if slot is None else record(lease, slot, state, ends_at)
 
 
 def _row(lease: Lease, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from typing import Generic, TypeVar
 
 from ..dhcp import constants as c
 from ..settings.duid import MAX_DUID
@@ -24,6 +25,7 @@ NO_EQUIVALENT = "ddhcp has no equivalent"
 NO_TEMPORARY = "ddhcp assigns no temporary addresses (IA_TA, removed by RFC 9915); clients form their own by SLAAC"
 ADDRESS_BITS = 128
 Range = tuple[IPv4Address, IPv4Address]  # first and last address
+N = TypeVar("N", IPv4Network, IPv6Network)
 
 
 class ImportFailed(Exception):
@@ -40,25 +42,31 @@ class Pool:
 
 
 @dataclass(eq=False)
-class Subnet:
-    """A subnet of the imported DHCP server."""
+class _Subnet(Generic[N]):
+    """What the imported subnets of both address families have in common."""
 
     location: Location
-    network: IPv4Network
-    pools: list[Pool] = field(default_factory=list)
+    network: N
     scopes: list[list[Rule]] = field(default_factory=list)  # all rules that apply here, lowest precedence first
-    relays: list[IPv4Address] = field(default_factory=list)  # in addition to those with an address in the network
     guard: Condition = ALWAYS  # which clients may use the subnet
     interface: str = ""
-    switches: dict[str, bool] = field(default_factory=dict)  # Boolean settings, by their key in [dhcp]
     shared_network: str = ""  # subnets with the same name are on one link
-    # The siaddr that the old server sends with a boot file if no rule sets one; None if that address is unknown.
-    default_next_server: IPv4Address | None = field(default_factory=lambda: IPv4Address(0))
 
     @property
     def link(self) -> str:
         """An identifier of the link that the subnet is on."""
         return self.shared_network or str(self.network)
+
+
+@dataclass(eq=False)
+class Subnet(_Subnet[IPv4Network]):
+    """An IPv4 subnet of the imported DHCP server."""
+
+    pools: list[Pool] = field(default_factory=list)
+    relays: list[IPv4Address] = field(default_factory=list)  # in addition to those with an address in the network
+    switches: dict[str, bool] = field(default_factory=dict)  # Boolean settings, by their key in [dhcp]
+    # The siaddr that the old server sends with a boot file if no rule sets one; None if that address is unknown.
+    default_next_server: IPv4Address | None = field(default_factory=lambda: IPv4Address(0))
 
     def pool_at(self, address: IPv4Address) -> int | None:
         """Return the index of the pool that contains an address."""
@@ -157,31 +165,23 @@ class Pool6:
 
 
 @dataclass(eq=False)
-class Subnet6:
-    """An IPv6 subnet of the imported server. Most fields are those of :class:`Subnet`.
+class Subnet6(_Subnet[IPv6Network]):
+    """An IPv6 subnet of the imported server.
 
     ``parts``: the networks that ddhcp serves for the subnet. That is the whole ``network``, unless delegated prefixes
     lie inside it. ``follows``: empty for a fixed prefix. If the old server takes the prefix from ``interface``, it
     lists that interface's current prefixes, and ``network`` is the first of them.
     """
 
-    location: Location
-    network: IPv6Network
     pools: list[Pool6] = field(default_factory=list)
-    scopes: list[list[Rule]] = field(default_factory=list)
     relays: list[IPv6Address] = field(default_factory=list)
-    guard: Condition = ALWAYS
-    interface: str = ""
-    shared_network: str = ""
     rapid_commit: bool = False
     parts: list[IPv6Network] = field(default_factory=list)
     follows: list[IPv6Network] = field(default_factory=list)
     interface_ids: list[bytes] = field(default_factory=list)
 
-    @property
-    def link(self) -> str:
-        """An identifier of the link that the subnet is on."""
-        return self.shared_network or str(self.network)
+
+S = TypeVar("S", Subnet, Subnet6)
 
 
 @dataclass(eq=False)
@@ -212,18 +212,25 @@ class Lease6:
 
 
 @dataclass
-class Dhcp6:
-    """The DHCPv6 part of an import. The fields are those of :class:`ImportModel`."""
+class Family(Generic[S]):
+    """What an import has once for DHCPv4, and once for DHCPv6."""
 
-    subnets: list[Subnet6] = field(default_factory=list)
-    hosts: list[Host6] = field(default_factory=list)
+    subnets: list[S] = field(default_factory=list)
     class_names: dict[Condition, str] = field(default_factory=dict)
+    # Computes the parameters that the old server derives from others, such as lease times and option 43.
     derive: Callable[[Parameters], None] = lambda parameters: None
-    interfaces: list[str] = field(default_factory=list)
+    interfaces: list[str] = field(default_factory=list)  # where the old server listens; may contain wildcards
     excluded_interfaces: list[str] = field(default_factory=list)
-    leases: dict[IPv6Network, Lease6] = field(default_factory=dict)
     lease_file: str = ""
-    next_steps: dict[str, list[str]] = field(default_factory=dict)  # needed only if a subnet is imported
+    next_steps: dict[str, list[str]] = field(default_factory=dict)  # an instruction, and the lines to type for it
+
+
+@dataclass
+class Dhcp6(Family[Subnet6]):
+    """The DHCPv6 part of an import. Its ``next_steps`` are needed only if a subnet is imported."""
+
+    hosts: list[Host6] = field(default_factory=list)
+    leases: dict[IPv6Network, Lease6] = field(default_factory=dict)
     is_wanted: bool = True  # false if the operator has asked for IPv4 subnets only
     server_duid: bytes = b""
     routes_prefixes: bool = False  # the old server adds a route to each delegated prefix
@@ -253,20 +260,14 @@ class Ddns:
 
 
 @dataclass
-class ImportModel:
+class ImportModel(Family[Subnet]):
     """The configuration and leases read from another DHCP server's files, and the notes for the import report."""
 
     servers: list[str] = field(default_factory=list)  # the products whose configuration was read, such as "Kea"
-    subnets: list[Subnet] = field(default_factory=list)
     hosts: list[Host] = field(default_factory=list)
     last_host_wins: bool = False  # precedence between reservations with the same identifier
-    class_names: dict[Condition, str] = field(default_factory=dict)
-    # Computes the parameters that the old server derives from others, such as lease times and option 43.
-    derive: Callable[[Parameters], None] = lambda parameters: None
     # Returns the index and condition of each pool whose rules may apply to a reserved address; the first match wins.
     pools_of_reserved: Callable[[Subnet, IPv4Address], list[tuple[int, Condition]]] = lambda subnet, address: []
-    interfaces: list[str] = field(default_factory=list)  # where the old server listens; may contain wildcards
-    excluded_interfaces: list[str] = field(default_factory=list)
     # Returns the domain in which the old server resolves the client at an address; None if it serves no DNS.
     dns_domain: Callable[[IPv4Address], str] | None = None
     # Adds the steps that switch the old server off in a network, or with None in all.
@@ -274,12 +275,10 @@ class ImportModel:
     other_services: set[str] = field(default_factory=set)  # that would end with the old server, such as DNS
     ddns: Ddns = field(default_factory=Ddns)
     leases: dict[IPv4Address, Lease] = field(default_factory=dict)
-    lease_file: str = ""
     read_lease_files: list[str] = field(default_factory=list)
     dhcp6: Dhcp6 = field(default_factory=Dhcp6)
     notes: dict[Note, None] = field(default_factory=dict)  # an ordered set
     more_notes: int = 0
-    next_steps: dict[str, list[str]] = field(default_factory=dict)  # an instruction, and the lines to type for it
     progress: Callable[[str], None] = lambda text: None
 
     def note(self, location: Location, statement: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
@@ -296,6 +295,14 @@ class ImportModel:
         """Report that the import lacks a file from which the old server may take ``content``."""
         cause = f"the old server's {path} may hold {content}, but was not found; copy it beside the configuration"
         self.note(location, statement, cause, Severity.SERVICE)
+
+    def note_lookup(self, location: Location, name: str, found: list[IPv4Address], severity: Severity) -> None:
+        """Report that the import has looked a host name up in DNS. ``severity`` is that of a failed lookup."""
+        if found:
+            cause = "host name resolved once, during the import; update the address if it changes"
+            self.note(location, f"{name} = {found[0]}", cause, Severity.OPERATION)
+        else:
+            self.note(location, name, "the host name does not resolve; use its address", severity)
 
     def note_failover(self, location: Location, statement: str) -> None:
         """Report a failover or high-availability section, and explain how to start the second node."""

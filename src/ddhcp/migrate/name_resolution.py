@@ -11,8 +11,9 @@ from ipaddress import IPv4Address
 
 from ..dhcp import FORBIDDEN_NAMES, host_label
 from ..settings.names import check_domain
-from ..settings.value_types import BadValue, toml
+from ..settings.value_types import toml
 from .model import ImportModel, Subnet
+from .options import accepts
 from .report import Location, Severity
 from .toml_values import Table
 
@@ -30,7 +31,8 @@ def add_steps(model: ImportModel, subnets: Sequence[Subnet], tables: Sequence[Ta
     if model.dns_domain is None:
         return
     # names.domain is also the default of option 15. So suggest it only if a global option 15 overrides that default.
-    domain = _if_valid(model.dns_domain(IPv4Address(0))) if options.get(_DOMAIN_OPTION) else ""
+    general = model.dns_domain(IPv4Address(0))
+    domain = general if options.get(_DOMAIN_OPTION) and accepts(check_domain, general) else ""
     _add_hosts_file_steps(model, domain)
     for subnet, table in zip(subnets, tables, strict=False):
         first_address = next((pool.ranges[0][0] for pool in subnet.pools if pool.ranges), subnet.network[0])
@@ -75,11 +77,3 @@ def _add_hosts_file_steps(model: ImportModel, domain: str) -> None:
         where = f"run `mkdir -p {directory}`, add this line to dnsmasq's configuration, and restart it"
     step = f"If the resolver runs on another machine than ddhcp, see how-to/names.md. Otherwise {where}:"
     model.next_steps[step] = lines
-
-
-def _if_valid(domain: str) -> str:
-    try:
-        check_domain(domain)
-    except BadValue:
-        return ""
-    return domain

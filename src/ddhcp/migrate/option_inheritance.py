@@ -16,12 +16,12 @@ from collections import Counter
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic
 
 from ..dhcp import constants as c
 from ..dhcp import default_gateway
 from .conditions import ALWAYS, KNOWN, MAC, NEVER, Atom, Condition, Test, all_of, any_of, constant, negate, substitute
-from .model import Host, ImportModel, Subnet, Subnet6
+from .model import Host, ImportModel, S, Subnet
 from .report import Severity
 from .rule_evaluation import derived_options, evaluate, resolve, specialise
 from .rules import DENY, DNS_DOMAIN, UNSET, Decisions, IncompleteAddresses, Key, Parameters, when_true
@@ -30,9 +30,6 @@ from .validation import is_name
 Profile = dict[Key, Any]
 # ddhcp adapts the global value of these options to each subnet.
 _PER_SUBNET = (c.OPT_SUBNET_MASK, c.OPT_BROADCAST, c.OPT_ROUTER, c.OPT_CLASSLESS_ROUTES, c.OPT_MS_CLASSLESS_ROUTES)
-
-
-S = TypeVar("S", Subnet, Subnet6)
 
 
 @dataclass

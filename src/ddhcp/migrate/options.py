@@ -7,6 +7,7 @@ the wire. For example, ``netbios-ns`` with the value "10.0.0.1" is option 44 wit
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from ipaddress import IPv4Address, IPv6Address
 
 from ..core.policy import OWN_OPTIONS
@@ -133,13 +134,18 @@ def is_true(text: str) -> bool:
     return word == "true"
 
 
-def is_address(text: str) -> bool:
-    """Return whether the text is an IPv4 address."""
+def accepts(parse: Callable[[str], object], text: str) -> bool:
+    """Return whether a parser that raises ValueError takes the text."""
     try:
-        IPv4Address(text)
+        parse(text)
     except ValueError:
         return False
     return True
+
+
+def is_address(text: str) -> bool:
+    """Return whether the text is an IPv4 address."""
+    return accepts(IPv4Address, text)
 
 
 def parse_hex(text: str) -> bytes | None:

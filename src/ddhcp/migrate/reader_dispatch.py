@@ -7,9 +7,11 @@ completes the ``ImportModel`` only after the last file, since one file may refer
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
+from .appliances import routeros_leases
 from .appliances.context import Context
 from .appliances.documents import Appliance
 from .dnsmasq import debian, odhcpd_leases, pihole
@@ -57,6 +59,7 @@ class _Readers:
 
     def __init__(self, model: ImportModel, host_network: HostNetwork, now: float) -> None:
         self._model = model
+        self._host_network = host_network
         self._now = now
         self._files = Files()
         self._dnsmasq = Dnsmasq(model, host_network, self._files)
@@ -104,35 +107,27 @@ class _Readers:
             return
         kind = detect(text, name)
         self._formats.add(kind)
-        match kind:
-            case Format.DNSMASQ:
-                self._dnsmasq.read(text, name)
-            case Format.OPENWRT:
-                self._openwrt.read(text, name)
-            case Format.PIHOLE:
-                pihole.read(text, name, self._dnsmasq)
-            case Format.KEA:
-                self._kea.read(text, name)
-            case Format.ISC:
-                self._isc.read(text, name)
-            case Format.XML:
-                self._appliance.read_xml(text, name)
-            case Format.ROUTEROS:
-                self._appliance.read_routeros(text, name)
-            case Format.ISC_DEFAULTS:
-                self._isc.read_defaults(text, name)
-            case Format.DNSMASQ_DEFAULTS:
-                debian.read(text, name, self._dnsmasq)
-            case _:
-                before = dict(self._model.leases), dict(self._model.dhcp6.leases)
-                self._read_leases(kind, text, path)
-                adds_nothing = (self._model.leases, self._model.dhcp6.leases) == before
-                is_lease_file = is_named and path.suffix != ".conf"  # any empty file looks like one
-                if is_lease_file:
-                    self._model.read_lease_files.append(name)
-                if is_lease_file and adds_nothing:
-                    cause = "the file adds no leases; if the old server has clients, find the file that it writes"
-                    self._model.note(Location(name), "", cause, Severity.SERVICE)
+        readers: dict[Format, Callable[[str, str], object]] = {
+            Format.DNSMASQ: self._dnsmasq.read,
+            Format.OPENWRT: self._openwrt.read,
+            Format.PIHOLE: partial(pihole.read, dnsmasq=self._dnsmasq),
+            Format.KEA: self._kea.read,
+            Format.ISC: self._isc.read,
+            Format.XML: self._appliance.read_xml,
+            Format.ROUTEROS: self._appliance.read_routeros,
+            Format.ISC_DEFAULTS: self._isc.read_defaults,
+            Format.DNSMASQ_DEFAULTS: partial(debian.read, dnsmasq=self._dnsmasq),
+        }
+        if kind in readers:
+            readers[kind](text, name)
+            return
+        before = dict(self._model.leases), dict(self._model.dhcp6.leases)
+        self._read_leases(kind, text, path)
+        if is_named and path.suffix != ".conf":  # any empty file looks like a lease file
+            self._model.read_lease_files.append(name)
+            if (self._model.leases, self._model.dhcp6.leases) == before:
+                cause = "the file adds no leases; if the old server has clients, find the file that it writes"
+                self._model.note(Location(name), "", cause, Severity.SERVICE)
 
     def _read_leases(self, kind: Format, text: str, path: Path) -> None:
         model = self._model
@@ -145,7 +140,7 @@ class _Readers:
             case Format.ODHCPD_LEASES:
                 odhcpd_leases.read(text, name, model)
             case Format.ROUTEROS_LEASES:
-                self._appliance.read_routeros_leases(text, name)
+                routeros_leases.read(text, name, Context(model, self._host_network, now))
             case Format.ISC_LEASES:
                 self._isc.read_leases(text, name, model)
             case Format.KEA_LEASES:

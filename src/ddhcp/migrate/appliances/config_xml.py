@@ -21,7 +21,7 @@ from ..rules import Parameters
 from .context import STAYS_IPV6, Context
 from .dhcpd_options import DEFAULT_LEASE
 from .dhcpd_section import DhcpdSection
-from .firewall import Backend, Firewall, is_set
+from .firewall import Firewall, is_set
 from .opnsense_dnsmasq import OpnsenseDnsmasq
 from .opnsense_kea import OpnsenseKea
 from .record import Record
@@ -29,6 +29,7 @@ from .record import Record
 MAX_LEASE_BYTES = 64 << 20  # of a lease file in a backup, unpacked
 _ISC_LEASES = "/var/dhcpd/var/db/dhcpd.leases"
 _KEA_LEASES = ("dhcp4.leases.2", "dhcp4.leases.1", "dhcp4.leases")  # oldest first
+_KEA_PLACE = "dhcp4.leases and dhcp4.leases.2 in /var/lib/kea or /var/db/kea"
 # The switches that make the firewall's resolver learn the names of DHCP clients.
 _REGISTRATIONS = ("unbound/regdhcp", "dnsmasq/regdhcp", "OPNsense/unboundplus/general/regdhcp", "kea/dnsreg")
 
@@ -45,8 +46,7 @@ def read(root: Record, context: Context) -> None:
         lease_files = _read_other_backends(context, firewall)
     else:
         _read_leases(context, firewall)
-        is_kea = firewall.backend is Backend.PFSENSE_KEA
-        lease_files = ["dhcp4.leases and dhcp4.leases.2 in /var/lib/kea or /var/db/kea" if is_kea else _ISC_LEASES]
+        lease_files = [_KEA_PLACE if firewall.is_kea else _ISC_LEASES]
     _note_other_services(context, root)
     step = "Switch off DHCPv4 under Services on the firewall. Then copy its current leases here:"
     model.next_steps[step] = lease_files
@@ -99,13 +99,12 @@ def _merge(dnsmasq: ImportModel, model: ImportModel) -> None:
 def _read_leases(context: Context, firewall: Firewall) -> None:
     """Read the lease files that a pfSense backup has embedded as ``<xmldatafile>``, as in ``<dhcpddata>``."""
     root = firewall.root
-    is_kea = firewall.backend is Backend.PFSENSE_KEA
     holders = [each for section in (root, *root.children) for each in section.children if each.name.endswith("data")]
     files = {each.text("filename"): each for holder in holders for each in holder.entries("xmldatafile")}
-    for name in filter(files.__contains__, _KEA_LEASES if is_kea else ["dhcpd.leases"]):
+    for name in filter(files.__contains__, _KEA_LEASES if firewall.is_kea else ["dhcpd.leases"]):
         with context.reporting(files[name], name, Severity.SERVICE):
             if text := decode(_unpack(files[name].text("data")), name):
-                (kea_leases.read if is_kea else isc_leases.read)(text, name, context.model, context.now)
+                (kea_leases.read if firewall.is_kea else isc_leases.read)(text, name, context.model, context.now)
 
 
 def _unpack(text: str) -> bytes:

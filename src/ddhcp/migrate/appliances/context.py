@@ -72,12 +72,10 @@ class Context:
             if not _HOST_NAME.fullmatch(name):
                 with self.reporting(record, name):
                     found.append(IPv4Address(name))
-            elif resolved := self.host_network.resolve(name):
-                cause = "host name resolved once, during the import; update the address if it changes"
-                self.note(record, f"{name} = {resolved[0]}", cause, Severity.OPERATION)
-                found += resolved
             else:
-                self.note(record, name, "the host name does not resolve; use its address")
+                resolved = self.host_network.resolve(name)
+                self.model.note_lookup(record.location, name, resolved, Severity.OPTIONS)
+                found += resolved
         return found
 
     def advise(self, within: IPv4Network | IPv6Network | None) -> None:

@@ -25,9 +25,9 @@ from ..options import encode, is_address, option_rule
 from ..report import Severity
 from ..rules import BOOT_FILE, INFINITE_S, NEXT_SERVER, AlwaysSend, Rule
 from .context import Context
-from .firewall import Backend, Firewall, is_set
+from .firewall import Firewall, is_set
 from .record import Record
-from .values import NETBIOS_NODE_TYPE, NETBIOS_SERVERS, NTP_SERVERS, WPAD, fixed_lease, number, packed
+from .values import NETBIOS_NODE_TYPE, NETBIOS_SERVERS, WPAD, fixed_lease, number, packed
 
 DEFAULT_LEASE, _, _MAX_LEASE = LEASE_TIMES
 _DEFAULT_LEASE_S = 7200
@@ -37,7 +37,7 @@ _MTU = 26
 _LDAP = 95
 _HYBRID_NODE = b"\x08"
 # The option that each field sets: the fields with lists of servers, then those with a text.
-_SERVERS = {"dnsserver": c.OPT_DNS, "ntpserver": NTP_SERVERS, "winsserver": NETBIOS_SERVERS}
+_SERVERS = {"dnsserver": c.OPT_DNS, "ntpserver": c.OPT_NTP_SERVERS, "winsserver": NETBIOS_SERVERS}
 _TEXTS = {"domain": c.OPT_DOMAIN_NAME, "tftp": c.OPT_TFTP_SERVER, "ldap": _LDAP}
 
 
@@ -63,7 +63,7 @@ class DhcpdOptions:
     def __init__(self, context: Context, firewall: Firewall) -> None:
         self._context = context
         self._firewall = firewall
-        self._is_kea = firewall.backend is Backend.PFSENSE_KEA
+        self._is_kea = firewall.is_kea
         self._kea_options = kea_options.Options()
         context.model.class_names.update(_BOOT_FILES.values())
 
@@ -141,7 +141,7 @@ class DhcpdOptions:
             self._note_unused(record, "bootfilename")
         for key, code in (_SERVERS | {"gateway": c.OPT_ROUTER}).items():
             names = [each for each in record.items(key) if each != "none"]
-            if self._is_kea and code == NTP_SERVERS:
+            if self._is_kea and code == c.OPT_NTP_SERVERS:
                 names = list(filter(is_address, names))
             if names:
                 with context.reporting(record.one(key), key):

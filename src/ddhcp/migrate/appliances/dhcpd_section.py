@@ -25,7 +25,7 @@ from ..report import Severity
 from ..rules import BROADCAST, Rule, restrict
 from .context import DYNAMIC_DNS, Context
 from .dhcpd_options import DhcpdOptions, dhcpd_string
-from .firewall import Backend, Firewall, is_set
+from .firewall import Firewall, is_set
 from .record import Record
 from .values import mac_address, mac_prefix, packed
 
@@ -51,7 +51,7 @@ class DhcpdSection:
     def __init__(self, context: Context, firewall: Firewall) -> None:
         self._context = context
         self._firewall = firewall
-        self._is_kea = firewall.backend is Backend.PFSENSE_KEA
+        self._is_kea = firewall.is_kea
         self._options = DhcpdOptions(context, firewall)
         self._interfaces = [x for x in firewall.root.one("dhcpd").children if x.children and x.name != "dhcpddata"]
         self._declared_in: dict[Host, Subnet] = {}  # the subnet under which each static mapping is declared

@@ -10,7 +10,7 @@ from dataclasses import replace
 from ...console.phrases import printable
 from ..model import ImportFailed
 from ..report import Location, Severity
-from . import config_xml, routeros_leases, windows, xml_syntax
+from . import config_xml, windows, xml_syntax
 from .context import Context
 from .routeros import RouterOs
 from .routeros_export import Export
@@ -59,10 +59,6 @@ class Appliance:
         if self._server != _ROUTEROS:
             self._set_server(_ROUTEROS, name)
         self._export.read(text, name)
-
-    def read_routeros_leases(self, text: str, name: str) -> None:
-        """Read a list of RouterOS's leases."""
-        routeros_leases.read(text, name, self._context)
 
     def _set_server(self, server: str, name: str) -> None:
         """Record which server the import is for. Raises :class:`ImportFailed` if another file has named one."""

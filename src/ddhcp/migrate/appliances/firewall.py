@@ -7,7 +7,6 @@ readers ask :class:`Firewall` so that clients keep getting the same values.
 from __future__ import annotations
 
 import contextlib
-import enum
 from ipaddress import IPv4Address, IPv4Interface
 
 from ..options import is_address
@@ -18,27 +17,18 @@ _FIRST_WITH_BASE64 = 13.7  # of pfSense's configuration versions (upgrade_config
 _FIRST_WITH_ENABLE = 6.0  # earlier versions have no switch for LAN and WAN
 
 
-class Backend(enum.Enum):
-    """The DHCP server program that a firewall runs with the settings of its section ``dhcpd``."""
-
-    PFSENSE_ISC = enum.auto()
-    PFSENSE_KEA = enum.auto()
-    OPNSENSE_ISC = enum.auto()
-
-
 class Firewall:
     """The network settings in a firewall's config.xml.
 
     ``addresses``: the IPv4 address of each enabled interface, by the firewall's names, such as "lan" and "opt1".
+    ``is_kea``: the firewall runs Kea with the settings of its section ``dhcpd``, and not ISC dhcpd.
     """
 
     def __init__(self, root: Record) -> None:
         self.root = root
         self.is_opnsense = root.name == "opnsense"
         self.domain = root.text("system/domain")
-        self.backend = Backend.PFSENSE_KEA if root.text("dhcpbackend") == "kea" else Backend.PFSENSE_ISC
-        if self.is_opnsense:
-            self.backend = Backend.OPNSENSE_ISC
+        self.is_kea = not self.is_opnsense and root.text("dhcpbackend") == "kea"
         self.has_base64_options = not (self.is_opnsense or self._is_before(_FIRST_WITH_BASE64))
         declared = root.one("interfaces").children
         enabled = list(filter(self._is_up, declared)) or declared  # only a shortened file has none enabled

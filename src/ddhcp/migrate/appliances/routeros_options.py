@@ -22,13 +22,13 @@ from .context import Context
 from .record import Record
 from .routeros_export import DNS, NETWORKS, NTP, OPTION_SETS, OPTIONS, Export
 from .routeros_syntax import duration_s, octets
-from .values import NETBIOS_SERVERS, NTP_SERVERS, fixed_lease, hexadecimal, number, option_rules, packed
+from .values import NETBIOS_SERVERS, fixed_lease, hexadecimal, number, option_rules, packed
 
 _CAPWAP = 138
 _ADDRESS_LISTS = {
     "gateway": c.OPT_ROUTER,
     "dns-server": c.OPT_DNS,
-    "ntp-server": NTP_SERVERS,
+    "ntp-server": c.OPT_NTP_SERVERS,
     "wins-server": NETBIOS_SERVERS,
     "caps-manager": _CAPWAP,
 }

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from ipaddress import IPv4Address, IPv6Network
 
-from ..model import NO_TEMPORARY, PROGRESS_LINES, ImportModel, Lease, Lease6
+from ..model import ADDRESS_BITS, NO_TEMPORARY, PROGRESS_LINES, ImportModel, Lease, Lease6
 from ..name_resolution import note_changed_name
 from ..options import is_address, parse_hex
 from ..report import Location, Severity
@@ -43,27 +43,28 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
         location = Location(name, number)
         if len(words) == 5 and ":" in words[2] and words[1].startswith(_TEMPORARY):
             model.note(location, words[2], NO_TEMPORARY, Severity.SERVICE)
-        elif lease := _lease(words, now):
-            model.leases[lease.address] = lease
-            note_changed_name(model, location, lease.hostname.decode(), is_reserved=False)
-        elif lease6 := _lease6(words, location, now):
-            model.dhcp6.leases[lease6.leased] = lease6
-            note_changed_name(model, location, lease6.hostname.decode(), is_reserved=False)
-        else:
+            continue
+        try:
+            _add(words, location, model, now)
+        except ValueError:
             model.note(location, "", "malformed lease, skipped", Severity.SERVICE)
 
 
-def _lease6(words: list[str], location: Location, now: float) -> Lease6 | None:
-    """Parse the words of a DHCPv6 lease. Return None if they are something else."""
-    if len(words) != 5 or not _EXPIRY.fullmatch(words[0]):
-        return None
-    end, iaid, address, hostname, duid = words
-    try:
-        leased = IPv6Network((address, 128))
-        name = b"" if hostname == _NOTHING else hostname.encode()
-        return Lease6(location, leased, parse_hex(duid) or b"", int(iaid), _end(int(end), now), name)
-    except ValueError:
-        return None
+def _add(words: list[str], location: Location, model: ImportModel, now: float) -> None:
+    """Add the lease of one line to the model. Raises ValueError."""
+    end, client, address, hostname, identifier = words if len(words) == 5 else [*words, _NOTHING]
+    data = b"" if identifier == _NOTHING else parse_hex(identifier)
+    if data is None or not _EXPIRY.fullmatch(end):
+        raise ValueError
+    name = "" if hostname == _NOTHING else hostname
+    ends_at = _end(int(end), now)
+    if ":" in address:
+        leased = IPv6Network((address, ADDRESS_BITS))
+        model.dhcp6.leases[leased] = Lease6(location, leased, data, int(client), ends_at, name.encode())
+    else:
+        lease = Lease(IPv4Address(address), *_hardware(client), data, ends_at, name.encode())
+        model.leases[lease.address] = lease
+    note_changed_name(model, location, name, is_reserved=False)
 
 
 def _end(seconds: int, now: float) -> float | None:
@@ -74,22 +75,10 @@ def _end(seconds: int, now: float) -> float | None:
     return now + seconds if is_duration else seconds
 
 
-def _lease(words: list[str], now: float) -> Lease | None:
-    """Parse the words of a DHCPv4 lease. Return None if they are something else."""
-    if not 4 <= len(words) <= 5 or not _EXPIRY.fullmatch(words[0]):
-        return None
-    end, hardware, address, hostname = words[:4]
-    client_id = words[4] if len(words) == 5 else _NOTHING
-    kind, dash, rest = hardware.rpartition("-")  # a hardware type other than Ethernet is a prefix, as in "06-"
+def _hardware(text: str) -> tuple[int, bytes]:
+    """Parse a hardware address into its type and its bytes. Raises ValueError."""
+    kind, dash, rest = text.rpartition("-")  # a hardware type other than Ethernet is a prefix, as in "06-"
     octets = parse_hex(rest) if rest else b""
-    identifier = parse_hex(client_id) if client_id != _NOTHING else b""
-    if octets is None or identifier is None or len(octets) > 16 or (dash and not _HARDWARE_TYPE.fullmatch(kind)):
-        return None
-    try:
-        given = IPv4Address(address)
-    except ValueError:
-        return None
-    return Lease(
-        given, int(kind, 16) if dash else _ETHERNET, octets, identifier, _end(int(end), now),
-        b"" if hostname == _NOTHING else hostname.encode(),
-    )  # fmt: skip
+    if octets is None or len(octets) > 16 or (dash and not _HARDWARE_TYPE.fullmatch(kind)):
+        raise ValueError
+    return int(kind, 16) if dash else _ETHERNET, octets

@@ -22,7 +22,7 @@ from ...dhcp import constants as c
 from ...dhcp6.options import option_text
 from ...settings.addresses6 import FOLLOWED
 from ..conditions import ALWAYS, Atom, Test, any_of, negate
-from ..host_network import HostNetwork
+from ..host_network import HostNetwork, matches_interface
 from ..ipv6.following import reserved_addresses, stand_in
 from ..ipv6.lifetimes import Lifetimes
 from ..ipv6.options import DNS_SERVERS, DOMAIN_SEARCH, REFRESH_TIME, pack_spaces
@@ -128,8 +128,8 @@ class SubnetBuilder6:
         listening = self._model.dhcp6.interfaces if is_wild else ["*"]  # only a wildcard is limited to these
         found = [
             (name, each) for name, each in known
-            if name and fnmatchcase(name, template.constructor) and _matches(name, listening)
-            and not _matches(name, excluded)
+            if name and fnmatchcase(name, template.constructor) and matches_interface(name, listening)
+            and not matches_interface(name, excluded)
         ]  # fmt: skip
         # An --address without an interface is unambiguous if all ranges have the same constructor.
         if not found and len({each.constructor for each in self._service.ranges} - {""}) == 1:
@@ -361,10 +361,6 @@ def host6(host: Host, addresses: list[IPv6Address], subnets: list[Subnet6]) -> H
 
 def _link_of(address: IPv6Interface) -> IPv6Network:
     return IPv6Network((address.ip, LINK_BITS), strict=False)
-
-
-def _matches(name: str, patterns: list[str]) -> bool:
-    return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
 def _derive(parameters: Parameters) -> None:

@@ -44,18 +44,16 @@ def slot_for(lease: Lease6, slots: SlotPlan | None) -> Address | None:
     )
 
 
-def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:
-    """Return the slot in which to store a lease.
+def record(lease: Lease6, slots: SlotPlan | None, state: str, expires_at: float) -> StoredLease | None:
+    """Convert a lease for the store; None if it has no slot. The client's location is unknown until the client renews.
 
     A prefix whose length differs from the pool's is stored too, so that no part of it is delegated again.
     """
-    if slots is None or not _overlaps_pool_of_other_length(lease, slots):
-        return slot_for(lease, slots)
-    return slot_of(int(lease.leased.network_address), lease.leased.prefixlen)
-
-
-def record(lease: Lease6, slot: Address, state: str, expires_at: float) -> StoredLease:
-    """Convert an imported lease to a stored lease. The client's location is unknown until the client renews."""
+    slot = slot_for(lease, slots)
+    if slots is not None and _overlaps_pool_of_other_length(lease, slots):
+        slot = slot_of(int(lease.leased.network_address), lease.leased.prefixlen)
+    if slot is None:
+        return None
     identity = identity_of(lease)
     ipv6 = Binding6(mac=lease.mac).of(identity, int(lease.leased.network_address), lease.leased.prefixlen)
     return StoredLease(slot, identity, ia_chaddr(identity), state, expires_at, lease.hostname, ipv6=ipv6)

@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from ipaddress import IPv6Address, IPv6Network
 
 from ...settings.names import check_domain
-from ...settings.value_types import BadValue
 from ..classes import Classes
 from ..client_interfaces import ClientInterfaces6
 from ..conditions import ALWAYS, KNOWN, NEVER, Condition
 from ..model import ADDRESS_BITS, Host, Host6, ImportModel, Subnet6
+from ..options import accepts
 from ..report import Severity
 from ..rules import DNS_DOMAIN, TIMES
 from ..tables import FOR_BOTH_FAMILIES, Tables, host_settings, identifier_table, label_table
@@ -93,11 +93,8 @@ class Builder6:
     def _domain(self, subnet: Subnet6, name: bytes | None) -> str:
         """Return the DDNS domain as text. Return "" if there is none, or if it is invalid, which is reported."""
         text = (name or b"").decode(errors="replace").rstrip(".")
-        try:
-            check_domain(text)
-        except BadValue:
-            if text:
-                self._model.note(subnet.location, text, "not a valid domain name", Severity.OPERATION)
+        if text and not accepts(check_domain, text):
+            self._model.note(subnet.location, text, "not a valid domain name", Severity.OPERATION)
             return ""
         return text
 

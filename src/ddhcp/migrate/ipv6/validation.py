@@ -16,9 +16,9 @@ from ipaddress import IPv4Network, IPv6Address, IPv6Network, collapse_addresses,
 from ...core.ipv6.slots import MAX_PREFIXES, MAX_RANGE
 from ...settings.addresses6 import NETWORK6
 from ...settings.dhcp import MAX_LIST, MAX_RESERVATIONS, MAX_SUBNETS
-from ...settings.value_types import BadValue
 from ..conditions import NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
 from ..model import ADDRESS_BITS, Host6, ImportModel, Pool6, Subnet6
+from ..options import accepts
 from ..report import Severity
 from ..validation import IDENTIFIERS, claim_identifiers, without
 
@@ -73,11 +73,7 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
 
 
 def _is_leasable(network: IPv6Network) -> bool:
-    try:
-        NETWORK6.read(str(network))
-    except BadValue:
-        return False
-    return True
+    return accepts(NETWORK6.read, str(network))
 
 
 def cover(first: IPv6Address, last: IPv6Address, longest: int = ADDRESS_BITS) -> IPv6Network:

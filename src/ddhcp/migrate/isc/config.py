@@ -171,14 +171,8 @@ class Isc4(Reader):
             # IPv4Address refuses leading zeros, as in 010.0.0.1.
             return [IPv4Address(".".join(str(int(part)) for part in name.split(".")))]
         found = self._host_network.resolve(name)
-        if found:
-            cause = "host name resolved once, during the import; update the address if it changes"
-            self._model.note(self._location(statement), f"{name} = {found[0]}", cause, Severity.OPERATION)
-        else:
-            severity = Severity.SERVICE if statement.keyword == "fixed-address" else Severity.OPTIONS
-            self._model.note(
-                self._location(statement), name, "the host name does not resolve; use its address", severity
-            )
+        severity = Severity.SERVICE if statement.keyword == "fixed-address" else Severity.OPTIONS
+        self._model.note_lookup(self._location(statement), name, found, severity)
         return found
 
     def _text(self, statement: Statement) -> None:
@@ -230,10 +224,9 @@ class Isc4(Reader):
 
     def _host(self, statement: Statement) -> None:
         location = self._location(statement)
-        scope = HostScope(location, self._scope, argument(statement), host=Host(location))
+        name = argument(statement)
+        scope = HostScope(location, self._scope, name, host=Host(location, declaration=name, label=name))
         skipped = len(self._for_dhcpv6)
-        scope.host.declaration = scope.name
-        scope.host.label = scope.name
         self._block(statement.block, scope)
         has_dhcpv6_statements = len(self._for_dhcpv6) > skipped
         is_only_dhcpv6 = has_dhcpv6_statements and not scope.addresses and scope.host.identity == NEVER

@@ -66,10 +66,6 @@ class Reader:
             "ddns-update-style": self._ddns_style, "ddns-ttl": self._ddns_ttl, "key": self._key, "zone": self._zone,
         }  # fmt: skip
 
-    def read(self, text: str, name: str) -> None:
-        """Read an ISC dhcpd configuration file. Raises :class:`ImportFailed`."""
-        self.read_statements(parse(text, name), name)
-
     def read_statements(self, statements: list[Statement], name: str) -> None:
         """Read parsed dhcpd.conf statements of the file ``name`` into the current scope."""
         outer = self._file
@@ -292,7 +288,7 @@ class Reader:
     def _include(self, statement: Statement) -> None:
         path = locate(argument(statement), self._file)
         try:
-            self.read(self._files.include(path), str(path))
+            self.read_statements(parse(self._files.include(path), str(path)), str(path))
         except ImportFailed as error:
             self._note(statement, error, Severity.OPERATION if path.suffix == ".key" else Severity.SERVICE)
 

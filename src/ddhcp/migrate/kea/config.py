@@ -50,7 +50,7 @@ class Kea4(KeaServer[Subnet]):
     _HOST_KEY = "ip-address"
 
     def __init__(self, model: ImportModel) -> None:
-        super().__init__(model, model.class_names, list(_IDENTIFIERS))
+        super().__init__(model, model, list(_IDENTIFIERS))
         self._options = Options()
         self._reserved: set[tuple[Condition, Subnet]] = set()  # the clients that have a reservation in a subnet itself
 
@@ -59,11 +59,7 @@ class Kea4(KeaServer[Subnet]):
         model = self._model
         model.derive = _derive
         model.pools_of_reserved = _pools_of_reserved
-        for each in root.children("interfaces-config"):
-            model.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
-        self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
-        model.lease_file = self._lease_file(root, 4)
-        self._hooks(root)
+        self._server_settings(root, 4)
         self._ddns_client(root)
         self._define(root, self._options)
         for each in root.children("client-classes"):
@@ -116,7 +112,6 @@ class Kea4(KeaServer[Subnet]):
                 subnet.pools.append(Pool(pool.location, [_range(pool.text("pool"))], self._classes.guard(pool)))
                 levels.append((pool, Atom(Test.POOL, len(subnet.pools) - 1)))
         subnet.scopes = self._scopes(chain, levels)
-        self._model.subnets.append(subnet)
         return subnet
 
     def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:

@@ -40,7 +40,7 @@ class Kea6(KeaServer[Subnet6]):
     _HOST_KEY = "duid"
 
     def __init__(self, model: ImportModel) -> None:
-        super().__init__(model, model.dhcp6.class_names, ["hw-address", "duid"])
+        super().__init__(model, model.dhcp6, ["hw-address", "duid"])
         self._options = Options6()
         self._has_ddns = False
 
@@ -48,11 +48,7 @@ class Kea6(KeaServer[Subnet6]):
         """Read the section "Dhcp6"."""
         dhcp6 = self._model.dhcp6
         dhcp6.derive = self._derive
-        dhcp6.lease_file = self._lease_file(root, 6)
-        for each in root.children("interfaces-config"):
-            dhcp6.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
-        self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
-        self._hooks(root)
+        self._server_settings(root, 6)
         self._relay_options(root)
         for each in root.items("server-id", Node):
             with self._reporting(each, "server-id", Severity.OPERATION):
@@ -119,7 +115,6 @@ class Kea6(KeaServer[Subnet6]):
                     subnet.pools.append(read(each, self._classes.guard(each)))
                     levels.append((each, Atom(Test.POOL, len(subnet.pools) - 1)))
         subnet.scopes = self._scopes(chain, levels)
-        self._model.dhcp6.subnets.append(subnet)
         return subnet
 
     def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:

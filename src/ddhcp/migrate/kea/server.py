@@ -13,8 +13,8 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from ..conditions import ALWAYS, Condition, all_of
-from ..model import Host, ImportFailed, ImportModel, Subnet, Subnet6
+from ..conditions import ALWAYS, all_of
+from ..model import Family, Host, ImportFailed, ImportModel, S
 from ..options import hardware
 from ..report import Severity
 from ..rules import INFINITE_S, Rule, restrict
@@ -27,7 +27,6 @@ from .syntax import Node
 TIMERS = ("renew-timer", "rebind-timer", "calculate-tee-times", "t1-percent", "t2-percent")
 _LEASE_DIRECTORY = Path("/var/lib/kea")
 T = TypeVar("T")
-S = TypeVar("S", Subnet, Subnet6)
 Address = TypeVar("Address", IPv4Address, IPv6Address)
 
 
@@ -36,16 +35,17 @@ class KeaServer(ABC, Generic[S]):
 
     _HOST_KEY: str  # the key that names a reservation in the report if it has no host name
 
-    def __init__(self, model: ImportModel, class_names: dict[Condition, str], identifiers: list[str]) -> None:
+    def __init__(self, model: ImportModel, family: Family[S], identifiers: list[str]) -> None:
         self._model = model
-        self._classes = ClientClasses(model, class_names)
+        self._family: Family[S] = family
+        self._classes = ClientClasses(model, family.class_names)
         self._legacy_suffix = ""  # qualifying-suffix in "dhcp-ddns", where older versions of Kea have it
         self._identifiers = identifiers  # host-reservation-identifiers
         self._suffixes: dict[S, str] = {}  # ddns-qualifying-suffix
 
     @abstractmethod
     def _subnet(self, chain: list[Node]) -> S:
-        """Add the subnet at the end of ``chain`` to the import, with its pools. Raises ValueError."""
+        """Return the subnet at the end of ``chain``, with its pools. Raises ValueError."""
 
     @abstractmethod
     def _add_host(self, node: Node, chain: list[Node], subnets: list[S]) -> None:
@@ -60,6 +60,14 @@ class KeaServer(ABC, Generic[S]):
             self._model.note(node.locations.get(str(what), node.location), what, error, severity)
             if str(what) not in node.locations:
                 node.skip()  # the whole object is dropped, so its unread keys need no report of their own
+
+    def _server_settings(self, root: Node, version: int) -> None:
+        """Read the interfaces, the identifiers of reservations, the lease file and the hooks."""
+        for each in root.children("interfaces-config"):
+            self._family.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
+        self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
+        self._family.lease_file = self._lease_file(root, version)
+        self._hooks(root)
 
     def _lease_file(self, root: Node, version: int) -> str:
         """Return the path of the lease file.
@@ -117,6 +125,7 @@ class KeaServer(ABC, Generic[S]):
         for chain in chains:
             with self._reporting(chain[-1], f"subnet {chain[-1].text('subnet')}", Severity.SERVICE):
                 subnet = self._subnet(chain)
+                self._family.subnets.append(subnet)
                 self._suffixes[subnet] = self._suffix(chain)
                 uses_global, uses_own = _reservation_modes(chain)
                 if uses_global:
