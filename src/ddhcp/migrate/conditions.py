@@ -32,6 +32,13 @@ class Test(enum.Enum):
     UNSUPPORTED = enum.auto()  # an expression that ddhcp cannot evaluate
 
 
+# The comparison for a value, by whether anything may precede it, and whether anything may follow it.
+TEST_BY_WILDCARDS = {
+    (False, False): Test.EQUALS,
+    (False, True): Test.STARTS,
+    (True, False): Test.ENDS,
+    (True, True): Test.CONTAINS,
+}
 MAC = "mac-prefix"
 CIRCUIT_ID = "circuit-id"
 REMOTE_ID = "remote-id"

@@ -24,6 +24,7 @@ from .conditions import (
     MAC,
     NEVER,
     REMOTE_ID,
+    TEST_BY_WILDCARDS,
     Atom,
     Compound,
     Condition,
@@ -464,11 +465,5 @@ def _matches(field: Value, pattern: bytes) -> Condition:
             raise ValueError(_UNSUPPORTED)
         at_start = parts["start"] and not parts["any_before"]
         at_end = parts["end"] and not parts["any_after"]
-        if at_start and at_end:
-            test = Test.EQUALS
-        elif at_start:
-            test = Test.STARTS
-        else:
-            test = Test.ENDS if at_end else Test.CONTAINS
-        tests.append(Atom(test, field.name, parts["text"]))
+        tests.append(Atom(TEST_BY_WILDCARDS[not at_start, not at_end], field.name, parts["text"]))
     return any_of(tests)

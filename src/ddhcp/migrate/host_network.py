@@ -13,17 +13,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from fnmatch import fnmatchcase
 from functools import cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
-from pathlib import Path
 
 from ..core.events import Surroundings
 from ..core.policy import Network
+from ..daemon.links import netlink
 from ..daemon.links.auto_interfaces import further_ipv4_interfaces
 from ..daemon.links.host_network import detect_network_defaults
 from ..daemon.links.interfaces import get_interface
 from ..dhcp import constants as c
 
 _LONGEST_NETWORK = 30  # a longer prefix is a host address
-_IPV6_ADDRESSES = Path("/proc/net/if_inet6")  # address, index, length, scope, flags and name on each line
 _TRANSIENT = 0x01 | 0x20  # IFA_F_TEMPORARY and IFA_F_DEPRECATED, from which dnsmasq constructs no ranges
 
 
@@ -114,11 +113,13 @@ def matches_interface(name: str, patterns: list[str]) -> bool:
 def local_host_network() -> HostNetwork:
     """Inspect the interfaces of this machine."""
     addresses = []
+    addresses6 = []
     missing_roles = {}
     mtus = {}
     surroundings = {}
-    for _, name in socket.if_nameindex():
+    for index, name in socket.if_nameindex():
         with contextlib.suppress(OSError):
+            addresses6 += [(name, each) for each in _addresses6(index) if not each.is_loopback]
             interface = get_interface(name)
             mtus[name] = interface.mtu if interface is not None else 0
             if interface is None or interface.ipv4 is None or IPv4Interface(interface.ipv4).is_loopback:
@@ -128,24 +129,17 @@ def local_host_network() -> HostNetwork:
                 addresses.append((name, address))
                 roles = {c.OPT_ROUTER: defaults.forwards, c.OPT_DNS: int(address.ip) in defaults.answers_at}
                 missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
-    network = HostNetwork(addresses, missing_roles, _resolve, _local_addresses6())
+    network = HostNetwork(addresses, missing_roles, _resolve, addresses6)
     network.mtus = mtus
     network.surroundings = surroundings
     network.further_interfaces = further_ipv4_interfaces
     return network
 
 
-def _local_addresses6() -> list[tuple[str, IPv6Interface]]:
-    try:
-        rows = [line.split() for line in _IPV6_ADDRESSES.read_text().splitlines()]
-    except OSError:  # IPv6 is disabled
-        return []
-    addresses = [
-        (name, IPv6Interface((int(digits, 16), int(length, 16))))
-        for digits, _, length, _, flags, name, *_ in rows
-        if not int(flags, 16) & _TRANSIENT
-    ]
-    return [(name, address) for name, address in addresses if not address.is_loopback]
+def _addresses6(index: int) -> list[IPv6Interface]:
+    """Return the lasting IPv6 addresses of an interface. Raises OSError."""
+    lasting = [each for each in netlink.addresses(index) if len(each.packed) == 16 and not each.flags & _TRANSIENT]
+    return [IPv6Interface((each.packed, each.prefix_len)) for each in lasting]
 
 
 def _resolve(name: str) -> list[IPv4Address]:

@@ -59,14 +59,14 @@ class _Readers:
 
     def __init__(self, model: ImportModel, host_network: HostNetwork, now: float) -> None:
         self._model = model
-        self._host_network = host_network
         self._now = now
         self._files = Files()
         self._dnsmasq = Dnsmasq(model, host_network, self._files)
         self._openwrt = OpenWrt(self._dnsmasq)
         self._isc = Isc(model, host_network, self._files, now)
         self._kea = Kea(model, self._files)
-        self._appliance = Appliance(Context(model, host_network, now))
+        self._context = Context(model, host_network, now)
+        self._appliance = Appliance(self._context)
         self._formats = set[Format]()
         self._lease_files: list[Path] = []
         self._ethers_and_hosts: list[Path] = []
@@ -140,7 +140,7 @@ class _Readers:
             case Format.ODHCPD_LEASES:
                 odhcpd_leases.read(text, name, model)
             case Format.ROUTEROS_LEASES:
-                routeros_leases.read(text, name, Context(model, self._host_network, now))
+                routeros_leases.read(text, name, self._context)
             case Format.ISC_LEASES:
                 self._isc.read_leases(text, name, model)
             case Format.KEA_LEASES:

@@ -15,6 +15,7 @@ from ..conditions import (
     ALWAYS,
     CIRCUIT_ID,
     REMOTE_ID,
+    TEST_BY_WILDCARDS,
     UNSUPPORTED,
     Atom,
     Condition,
@@ -50,13 +51,6 @@ _FIELDS: dict[str, int | str] = {
     "CircuitId": CIRCUIT_ID,
     "RemoteId": REMOTE_ID,
     "SubscriberId": suboption_field(c.OPT_RELAY_AGENT, 6),
-}
-# By whether a value has a wildcard at its start, and at its end.
-_TESTS = {
-    (False, False): Test.EQUALS,
-    (False, True): Test.STARTS,
-    (True, False): Test.ENDS,
-    (True, True): Test.CONTAINS,
 }
 
 
@@ -155,7 +149,7 @@ class WindowsOptions:
         """Convert one value of a criterion. If ddhcp cannot test it, report it and return ``UNSUPPORTED``."""
         key = criterion.name
         text = criterion.value
-        test = _TESTS[text.startswith("*"), text.endswith("*")]
+        test = TEST_BY_WILDCARDS[text.startswith("*"), text.endswith("*")]
         with self._context.reporting(criterion, f"policy condition {key} {text}", Severity.SERVICE):
             if key == "MacAddress" and not text.startswith("*"):
                 return mac_prefix(text)

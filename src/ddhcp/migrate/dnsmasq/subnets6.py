@@ -249,11 +249,9 @@ class SubnetBuilder6:
             keeps_placeholder = code == DNS_SERVERS and network in self._follows and not self._host_network.stated6
 
             def expand(address: IPv6Address) -> list[IPv6Address]:
-                return (
-                    [address]
-                    if keeps_placeholder and address == _GLOBAL
-                    else self._resolve_placeholder(address, network)
-                )
+                if keeps_placeholder and address == _GLOBAL:
+                    return [address]
+                return self._resolve_placeholder(address, network)
 
             data = rule.value.encode(code, expand)
             if _GLOBAL in rule.value and not expand(_GLOBAL):  # the server's address is unknown
