@@ -23,7 +23,7 @@ def test_a_cause_stands_for_its_consequences_and_the_verdict_comes_last():
     of_check = [each.as_json() for each in (*own, finding("no-router", "There is no router."))]
     of_peer = finding("directory-writable", "On attic: a long explanation.").as_json() | {"server": "attic"}
     result = defaultdict(list, serving=True, check={"subnets": [], "findings": [*of_check, of_peer]})
-    result |= summary.verdict({"devices": {"text": "New devices must wait."}, "attention": entries(own)})
+    result |= {"devices": {"text": "New devices must wait."}, "attention": entries(own)}
     printed = summary.text(result, with_join_command=False)
     assert printed.count("The link is down.") == printed.count("There is no router.") == 1
     assert "Check      3 findings;" in printed

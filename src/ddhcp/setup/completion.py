@@ -113,13 +113,14 @@ class Completion(Steps):
             self._dialogue.warn(text)
         if status["health"] != FAILING and summary.lacks_policy(status):
             self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
-        if summary.is_rotating(status):
+        if summary.texts_of(status, "rotation-unfinished"):  # the daemon may still sign with the former key
             self._state.offers_join = False
             self._dialogue.warn("no server can join until the key is rotated; for the next step, run: ddhcp rotate-key")
         result = summary.collect(instance, settings, link, status, has_unit=self._state.has_unit)
         result["check"] = self._check() if result["serving"] else None
         result["missing"] = self._state.partners.missing()
-        return result | summary.verdict(instance.status() or status)  # the check has taken some seconds
+        latest = instance.status() or status  # the check has taken some seconds
+        return result | {"devices": latest["devices"], "attention": latest["attention"]}
 
     def _check(self) -> replies.Check | None:
         """Return the answer to ``ddhcpctl check``. Neither its findings nor its failure undo the set-up."""
@@ -145,8 +146,8 @@ class Completion(Steps):
 
 
 def _why_unanswered(status: replies.Status) -> str:
-    if mismatch := summary.other_swarm(status):
-        return f"{mismatch} Run this command again with their -b, which is 2 for blocks of 4, 3 for 8, and so on."
+    if mismatch := summary.texts_of(status, "other-swarm"):  # all other servers have another block size or network
+        return f"{mismatch[0]} Run this command again with their -b, which is 2 for blocks of 4, 3 for 8, and so on."
     return (
         "no server has answered. Check that the first one runs, that the token and any -b are its own, and that both "
         "firewalls let UDP ports 1234 to 1236 pass. If the servers have a direct cable, name its interface with -i. "

@@ -104,12 +104,7 @@ def interface_towards(server: str) -> str | None:
             f"{server} is this machine; run `ddhcp join` on the further server. For nodes that share an address, "
             "begin with `ddhcp init --mesh`"
         )
-    return interface_on_link_with(address) if isinstance(address, IPv4Address) else None
-
-
-def interface_on_link_with(address: IPv4Address) -> str | None:
-    """Return the interface that reaches ``address`` without a router, if there is one."""
-    route = route_to(int(address))
+    route = route_to(int(address)) if isinstance(address, IPv4Address) else None
     if route is None or route.gateway or route.prefix_len == 0:
         return None
     return next((interface.name for interface in candidate_interfaces() if interface.index == route.index), None)

@@ -41,7 +41,7 @@ _IN_CONTAINER = "DDHCP_CONTAINER"  # a variable that the image sets
 
 def lacks_policy(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it waits for its policy."""
-    return bool(_texts(status, "policy-missing"))
+    return bool(texts_of(status, "policy-missing"))
 
 
 def lacks_subnet(status: replies.Status, link: Link) -> bool:
@@ -51,25 +51,16 @@ def lacks_subnet(status: replies.Status, link: Link) -> bool:
 
 def refusal(status: replies.Status) -> str:
     """Return what a daemon's status says if the other servers have no room for it, or ""."""
-    return next(iter(_texts(status, "too-many-routed")), "")
-
-
-def other_swarm(status: replies.Status) -> str:
-    """Return what a daemon's status says if all other servers have another block size or network, or ""."""
-    return next(iter(_texts(status, "other-swarm")), "")
-
-
-def is_rotating(status: replies.Status) -> bool:
-    """Return whether a daemon's status says that it has a new key, and may still sign with the former one."""
-    return bool(_texts(status, "rotation-unfinished"))
+    return next(iter(texts_of(status, "too-many-routed")), "")
 
 
 def held_back(status: replies.Status) -> list[str]:
     """Return what a daemon's status says about the interfaces on which a foreign DHCP server answers."""
-    return _texts(status, "interface-held-back")
+    return texts_of(status, "interface-held-back")
 
 
-def _texts(status: replies.Status, name: str) -> list[str]:
+def texts_of(status: replies.Status, name: str) -> list[str]:
+    """Return the text of each finding of this name in a daemon's status."""
     return [finding["text"] for finding in status["problems"] if finding["name"] == name]
 
 
@@ -114,11 +105,6 @@ def _subnet_of(link: Link, subnets: Sequence[replies.Subnet]) -> replies.Subnet 
     further = [IPv4Interface(each).network for each in link.interface.more_ipv4]
     by_network = {subnet["network"]: subnet for subnet in subnets}
     return next(filter(None, (by_network.get(str(each)) for each in (link.network, *further))), None)
-
-
-def verdict(status: replies.Status) -> Object:
-    """Return the part of the result that repeats the status."""
-    return {"devices": status["devices"], "attention": status["attention"]}
 
 
 def _join_command(settings: Settings, link: Link, token: str, *, is_mesh: bool) -> str:
