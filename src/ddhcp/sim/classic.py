@@ -67,7 +67,6 @@ class Entry:
 
     chaddr: bytes
     until: int
-    is_leased: bool
 
 
 @dataclass(slots=True)
@@ -84,10 +83,9 @@ class ClassicBlock:
 
 @dataclass(slots=True)
 class _Pending:
-    """A client's REQUEST that was forwarded to the ``owner`` of its block, and has no answer yet."""
+    """A client's REQUEST that was forwarded to the owner of its block, and has no answer yet."""
 
     request: Message
-    owner: bytes
     address: int
     until: int
 
@@ -151,9 +149,6 @@ class ClassicHost(Host):
 
     def after_resume(self) -> None:
         self._on_timer()
-
-    def step_wall_clock(self, seconds: float) -> None:
-        super().step_wall_clock(seconds)  # noticed at the next housekeeping (quirk 8)
 
     def _now(self) -> int:
         """Return the wall-clock time in whole seconds, as ddhcpd uses it (quirk 8)."""
@@ -239,7 +234,6 @@ class ClassicHost(Host):
             block.leases = {}
         block.until = now  # so its claim is due
         block.needless_since = None
-        block.owner = self.address
 
     def _usable(self, block: ClassicBlock) -> list[int]:
         """Return the free offsets of an address block, lowest first."""
@@ -265,11 +259,8 @@ class ClassicHost(Host):
                     continue
             else:
                 block.needless_since = None
-            spares += self._pool.block_size - self._unleasable_in(block.index) - len(block.leases or {})
+            spares += self._pool.block_size - self._blocks_of_unleasable.count(block.index) - len(block.leases or {})
         return spares
-
-    def _unleasable_in(self, index: BlockIndex) -> int:
-        return self._blocks_of_unleasable.count(index)
 
     def _claim_more(self, spares: int) -> None:
         """Begin to inquire free blocks until, with the ``spares`` free addresses, they cover ``spare_leases``."""
@@ -325,6 +316,11 @@ class ClassicHost(Host):
         block = self._memory.blocks.get(index)
         return FREE if block is None else block.state
 
+    def _locate(self, address: int) -> tuple[ClassicBlock, int]:
+        """Return the block of an address in the pool, and the address's offset there."""
+        block = self._block(self._pool.index_of(Address(address)))
+        return block, address - self._pool.first_address(block.index)
+
     def _multicast(self, data: bytes) -> None:
         if self.can_send():
             self.multicast(data)
@@ -332,10 +328,7 @@ class ClassicHost(Host):
     # --- from other nodes -----------------------------------------------------------------------
 
     def receive_swarm(self, event: SwarmReceived) -> None:
-        if self.is_paused:
-            self.defer(lambda: self._on_swarm(event))
-        else:
-            self._on_swarm(event)
+        self.when_running(lambda: self._on_swarm(event))
 
     def _on_swarm(self, event: SwarmReceived) -> None:
         try:
@@ -400,25 +393,23 @@ class ClassicHost(Host):
         reading = read_address(message.address_field, pool.prefix, pool.prefix_len, None)
         if reading is None:
             return
-        address = reading[0]
-        block = self._block(pool.index_of(Address(address)))
+        block, offset = self._locate(reading[0])
         command = LEASENAK
         if block.state == OURS:
             command = LEASEACK
-            entry = (block.leases or {}).get(address - pool.first_address(block.index))
+            entry = (block.leases or {}).get(offset)
             if entry is not None:
                 entry.until = self._now() + self.setup.lease_s + LEASE_GRACE_S
         answer = self._codec.lease_message(command, message.address_field, message.xid, 0, message.chaddr)
-        if self.can_send():
-            self.unicast(answer, source)
+        self.unicast(answer, source)
 
     def _record_lease(self, address: int, chaddr: bytes) -> None:
         """Record a lease in its block's table, even if the block is a peer's (ddhcpd quirk 5)."""
-        block = self._block(self._pool.index_of(Address(address)))
+        block, offset = self._locate(address)
         if block.leases is None:
             block.leases = {}
         until = self._now() + self.setup.lease_s + LEASE_GRACE_S
-        block.leases[address - self._pool.first_address(block.index)] = Entry(chaddr, until, True)
+        block.leases[offset] = Entry(chaddr, until)
         self._note_expiry(until)
 
     # --- from clients ---------------------------------------------------------------------------
@@ -427,12 +418,8 @@ class ClassicHost(Host):
         return {block.index for block in self._memory.ours} if self.is_up else set()
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:
-        if not self.is_up:
-            return
-        if self.is_paused:
-            self.defer(lambda: self._on_dhcp(data))
-        else:
-            self._on_dhcp(data)
+        if self.is_up:
+            self.when_running(lambda: self._on_dhcp(data))
 
     def _on_dhcp(self, data: bytes) -> None:
         request = Message.decode(data)
@@ -451,7 +438,7 @@ class ClassicHost(Host):
             free = self._usable(block)
             if not free or block.leases is None:
                 continue
-            block.leases[free[0]] = Entry(request.chaddr, self._now() + OFFER_S, False)
+            block.leases[free[0]] = Entry(request.chaddr, self._now() + OFFER_S)
             self._note_expiry(self._now() + OFFER_S)
             self._answer(request, c.OFFER, self._pool.first_address(block.index) + free[0])
             return
@@ -459,13 +446,12 @@ class ClassicHost(Host):
     def _on_request(self, request: Message) -> None:
         """Handle a REQUEST, ignoring the server identifier (ddhcpd quirk 11). A free own address needs no offer."""
         address = request.requested_address or request.ciaddr
-        pool = self._pool
-        if address not in pool:
+        if address not in self._pool:
             self._answer(request, c.NAK, 0)
             return
-        block = self._block(pool.index_of(Address(address)))
+        block, offset = self._locate(address)
         if block.state == OURS:
-            entry = (block.leases or {}).get(address - pool.first_address(block.index))
+            entry = (block.leases or {}).get(offset)
             if entry is not None and entry.chaddr != request.chaddr:
                 self._answer(request, c.NAK, 0)
                 return
@@ -480,18 +466,16 @@ class ClassicHost(Host):
     def _forward(self, request: Message, owner: bytes, address: int) -> None:
         """Send one forwarded renewal (RENEWLEASE), without retransmission (ddhcpd quirk 10)."""
         until = self._now() + REQUEST_KEPT_S
-        self._memory.pending[request.xid, request.chaddr] = _Pending(request, owner, address, until)
+        self._memory.pending[request.xid, request.chaddr] = _Pending(request, address, until)
         field_ = write_address(Address(address), self._order)
         data = self._codec.lease_message(RENEWLEASE, field_, request.xid, 0, request.chaddr)
-        if self.can_send():
-            self.unicast(data, owner)
+        self.unicast(data, owner)
 
     def _on_release(self, request: Message) -> None:
         address = request.ciaddr
         if address not in self._pool:
             return
-        block = self._block(self._pool.index_of(Address(address)))
-        offset = address - self._pool.first_address(block.index)
+        block, offset = self._locate(address)
         entry = (block.leases or {}).get(offset)
         if block.state == OURS and block.leases and entry is not None and entry.chaddr == request.chaddr:
             del block.leases[offset]

@@ -123,6 +123,11 @@ class Client(LeaseClient[Answer]):
         """Whether the device's user is online. The plain client uses its lease even while it waits for an ACK."""
         return self.holds_address
 
+    @property
+    def is_unserved(self) -> bool:
+        """Whether the client is running, and has no confirmed lease."""
+        return not self.is_served and self.state is not ClientState.OFF
+
     def adopt(self, oddities: Oddities) -> None:
         """Give the client its deviations from plain DHCP. Call before the client joins a network."""
         self.oddities = oddities
@@ -295,15 +300,9 @@ class Client(LeaseClient[Answer]):
 
     def plan_next_action(self) -> None:
         """Set the timer of the next random action, unless those have been stopped."""
-        if self.acts_randomly:
-            self._action_timer.set(self._next_action_at())
-
-    def _next_action_at(self) -> float:
-        """Draw the time of the next random action. The actions are independent, so their rates add up."""
-        behaviour = self.behaviour
-        means_s = (behaviour.roam_s, behaviour.sleep_s, behaviour.leave_s, behaviour.release_s, behaviour.forget_s)
-        rates = [1 / mean_s for mean_s in means_s if mean_s < math.inf]
-        return self.engine.now + self.rng.expovariate(sum(rates)) if rates else math.inf
+        if self.acts_randomly and (rates := self.behaviour.rates()):
+            # The actions are independent, so their rates add up.
+            self._action_timer.set(self.engine.now + self.rng.expovariate(sum(rates.values())))
 
     def _act(self) -> None:
         """Perform one random client action, such as roaming or sleeping."""
@@ -311,13 +310,8 @@ class Client(LeaseClient[Answer]):
             return
         behaviour = self.behaviour
         rng = self.rng
-        mean_intervals_s = {
-            "roam": behaviour.roam_s, "sleep": behaviour.sleep_s, "leave": behaviour.leave_s,
-            "release": behaviour.release_s,
-            "forget": behaviour.forget_s,
-        }  # fmt: skip
-        names = [name for name, mean in mean_intervals_s.items() if mean < math.inf]
-        (action,) = rng.choices(names, [1 / mean_intervals_s[name] for name in names])
+        rates = behaviour.rates()
+        (action,) = rng.choices(list(rates), list(rates.values()))
         self.world.observer.trace.log(f"c{self.number} . {action}")
         if action == "roam":
             self.move(self.world.random_host(rng, self.host))

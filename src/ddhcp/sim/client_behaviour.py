@@ -27,6 +27,14 @@ class Behaviour:
     new_mac: bool = False  # whether the client changes its hardware address when it forgets its lease
     counts_from_request: bool = True  # whether the lease starts with the REQUEST rather than the ACK
 
+    def rates(self) -> dict[str, float]:
+        """Return how often per second the client performs each of its random actions."""
+        means_s = {
+            "roam": self.roam_s, "sleep": self.sleep_s, "leave": self.leave_s, "release": self.release_s,
+            "forget": self.forget_s,
+        }  # fmt: skip
+        return {action: 1 / mean_s for action, mean_s in means_s.items() if mean_s < math.inf}
+
 
 @dataclass(frozen=True, slots=True)
 class Oddities:

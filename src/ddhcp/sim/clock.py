@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 
+
+@dataclass(slots=True)
 class HostClock:
     """Clocks that run at ``rate`` times virtual time.
 
@@ -10,13 +13,10 @@ class HostClock:
     ``step_s`` is how far the wall clock is ahead of the boot-time clock.
     """
 
-    __slots__ = ("offset_s", "rate", "step_s", "was_set_back")
-
-    def __init__(self, offset_s: float = 0.0, rate: float = 1.0) -> None:
-        self.offset_s = offset_s
-        self.rate = rate
-        self.step_s = 0.0
-        self.was_set_back = False
+    offset_s: float = 0.0
+    rate: float = 1.0
+    step_s: float = 0.0
+    was_set_back: bool = False
 
     def step(self, seconds: float) -> None:
         """Step the simulated host's wall clock."""

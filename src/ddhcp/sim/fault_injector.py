@@ -51,7 +51,6 @@ class FaultInjector:
     def __init__(self, simulation: World) -> None:
         self._simulation = simulation
         self._rng = simulation.stream("injector")
-        self._number = 0
         self._appliers: dict[str, Callable[[Fault, int], None]] = {
             "loss": self._impair, "unicast-loss": self._impair, "burst": self._impair, "duplication": self._impair,
             "delay": self._impair, "partition": self._cut, "one-way": self._cut, "flapping": self._cut,
@@ -73,9 +72,8 @@ class FaultInjector:
     def schedule(self, faults: list[Fault]) -> None:
         """Schedule the start of each simulated fault."""
         self._apply_impairments()
-        for fault in faults:
-            self._number += 1
-            self._simulation.engine.at(fault.at, self._begin, fault, self._number)
+        for number, fault in enumerate(faults, 1):
+            self._simulation.engine.at(fault.at, self._begin, fault, number)
 
     def _begin(self, fault: Fault, number: int) -> None:
         simulation = self._simulation
@@ -248,10 +246,9 @@ class FaultInjector:
             self._simulation.engine.at(fault.until, host.resume)
 
     def _freeze(self, fault: Fault, number: int) -> None:
-        for node in fault.nodes:
-            host = self._simulation.hosts[node]
+        for host in self._hosts(fault):
             host.pause(keeps_receiving=False)
-            self._simulation.engine.at(fault.until, self._simulation.thaw, node, fault.until - fault.at)
+            self._simulation.engine.at(fault.until, self._simulation.thaw, host.number, fault.until - fault.at)
 
     def _step_clock(self, fault: Fault, number: int) -> None:
         for host in self._hosts(fault):

@@ -167,9 +167,11 @@ class Host:
 
     # --- output -----------------------------------------------------------------------------------
 
-    def defer(self, action: Callable[[], None]) -> None:
-        """Queue an action until the simulated process resumes."""
-        if len(self._queue) < SOCKET_QUEUE:
+    def when_running(self, action: Callable[[], None]) -> None:
+        """Run an action now or, if the simulated process is paused, queue it until the process resumes."""
+        if not self.is_paused:
+            action()
+        elif len(self._queue) < SOCKET_QUEUE:
             self._queue.append(action)
 
     def can_send(self) -> bool:
@@ -189,9 +191,10 @@ class Host:
             self.network.unicast(self.number, data, self.address, destination, is_to_all=True)
 
     def unicast(self, data: bytes, destination: bytes) -> None:
-        """Send a datagram to one peer."""
-        self.observer.swarm_sent(self.number, data, destination, self.clock.rate)
-        self.network.unicast(self.number, data, self.routed_address or self.address, destination)
+        """Send a datagram to one peer, unless sending fails."""
+        if self.can_send():
+            self.observer.swarm_sent(self.number, data, destination, self.clock.rate)
+            self.network.unicast(self.number, data, self.routed_address or self.address, destination)
 
     def reply(self, payload: bytes) -> None:
         """Send a datagram to a simulated client."""

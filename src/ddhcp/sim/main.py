@@ -57,20 +57,16 @@ def _run(arguments: Sequence[str] | None) -> int:
     options = parser.parse_args(arguments)
     if options.scenario is not None:
         return _run_scenarios(options.scenario)
-    try:
-        campaign = Campaign(options.family, checked_overrides(options), options.twice)
-        campaign.setup(options.seed).node_config()
-    except (ValueError, ConfigError, PoolError) as error:
-        print(f"{parser.prog}: {error}", file=sys.stderr)
-        return EXIT_USAGE
-    if arguments is None and (options.nodes or 0) >= LARGE_NODES:
-        use_large_pages()
     with contextlib.ExitStack() as stack:
         try:
+            campaign = Campaign(options.family, checked_overrides(options), options.twice)
+            campaign.setup(options.seed).node_config()
+            if arguments is None and (options.nodes or 0) >= LARGE_NODES:
+                use_large_pages()
             comparison = Comparison(options.compare) if options.compare is not None else None
             trace = _open(stack, options.trace)
             json_file = _open(stack, options.json)
-        except ValueError as error:
+        except (ValueError, ConfigError, PoolError) as error:
             print(f"{parser.prog}: {error}", file=sys.stderr)
             return EXIT_USAGE
         except OSError as error:

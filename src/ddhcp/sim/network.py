@@ -85,7 +85,7 @@ class Network:
             for receiver in receivers:
                 self._carry(receiver, event, faults)
         elif receivers:
-            self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver_all, receivers, event)
+            self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver, receivers, event)
 
     def unicast(self, sender: int, data: bytes, source: bytes, destination: bytes, *, is_to_all: bool = False) -> None:
         """Send a datagram to one interface, if it exists. ``is_to_all`` marks an emulated multicast."""
@@ -102,7 +102,7 @@ class Network:
 
     def inject(self, receiver: int, event: SwarmReceived) -> None:
         """Deliver, on the simulated network, a datagram that no node sent."""
-        self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver, self._receivers[receiver], event)
+        self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver, [self._receivers[receiver]], event)
 
     def _reached_receivers(self, sender: int, for_ddhcp: bool) -> list[Receiver]:
         """Return the receivers that a multicast reaches."""
@@ -155,14 +155,9 @@ class Network:
         copies = 2 if faults.duplication and rng.random() < faults.duplication else 1
         for _ in range(copies):
             delay_s = LINK_DELAY_S + (rng.random() * faults.delay_s if faults.delay_s else 0.0)
-            engine.at(engine.now + delay_s, self._deliver, receiver, event)
+            engine.at(engine.now + delay_s, self._deliver, [receiver], event)
 
-    def _deliver(self, receiver: Receiver, event: SwarmReceived) -> None:
-        self.deliveries += 1
-        if receiver.is_on_link:
-            receiver.receive_swarm(event)
-
-    def _deliver_all(self, receivers: list[Receiver], event: SwarmReceived) -> None:
+    def _deliver(self, receivers: list[Receiver], event: SwarmReceived) -> None:
         self.deliveries += len(receivers)
         for receiver in receivers:
             if receiver.is_on_link:

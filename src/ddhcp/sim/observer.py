@@ -55,10 +55,6 @@ _COMMAND_NAMES = {
     UPDATECLAIM: "UPDATECLAIM", INQUIRE: "INQUIRE", RENEWLEASE: "RENEWLEASE", LEASEACK: "LEASEACK",
     LEASENAK: "LEASENAK", RELEASE: "RELEASE",
 }  # fmt: skip
-_DHCP_NAMES = {
-    c.DISCOVER: "DISCOVER", c.OFFER: "OFFER", c.REQUEST: "REQUEST", c.DECLINE: "DECLINE", c.ACK: "ACK", c.NAK: "NAK",
-    c.RELEASE: "RELEASE", c.INFORM: "INFORM",
-}  # fmt: skip
 
 
 @dataclass(slots=True)
@@ -76,6 +72,7 @@ class Violation:
         return {"invariant": self.invariant, "at": round(self.at, 3), "text": self.text, "context": self.context}
 
 
+@dataclass(slots=True)
 class BlockHistory:
     """The claims on one address block: the announcements by which nodes say that they own it, and for how long.
 
@@ -84,12 +81,9 @@ class BlockHistory:
     announcements.
     """
 
-    __slots__ = ("claims", "history", "last_until")
-
-    def __init__(self) -> None:
-        self.claims: dict[int, tuple[float, float]] = {}
-        self.last_until: float | None = None
-        self.history: deque[tuple[float, int, int]] = deque(maxlen=_HISTORY)
+    claims: dict[int, tuple[float, float]] = field(default_factory=dict)
+    last_until: float | None = None
+    history: deque[tuple[float, int, int]] = field(default_factory=lambda: deque(maxlen=_HISTORY))
 
     def claimants(self, now: float) -> list[int]:
         """Return the nodes with an unexpired claim on this address block."""
@@ -177,7 +171,7 @@ class Observer:
             return  # from a foreign node
         self.multicasts += receiver is None
         if command == UPDATECLAIM:
-            self._claims(number, list(_read_claims(data)), rate)
+            self._claims(number, _read_claims(data), rate)
         elif command == INQUIRE:
             for callback in self.on_inquire:
                 callback(number, _read_indices(data))
@@ -188,7 +182,7 @@ class Observer:
         """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
         data = unverified_content(data)
         if _swarm_of(data) == self._swarm and _command_of(data) == UPDATECLAIM:
-            self._claims(number, list(_read_claims(data)), rate, was_sent=False)
+            self._claims(number, _read_claims(data), rate, was_sent=False)
 
     def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, was_sent: bool = True) -> None:
         now = self.engine.now
@@ -264,7 +258,7 @@ class Observer:
             for callback in self.on_ack:
                 callback(number, message, granter)
         if self.trace.is_text:
-            name = _DHCP_NAMES.get(kind, "?")
+            name = c.MESSAGE_TYPE_NAMES.get(kind, "?")
             by = "" if granter == number else f" by n{granter}"
             if message.lease_time_s:
                 by += f" for {message.lease_time_s} s"
@@ -288,7 +282,7 @@ class Observer:
             requested = message.requested_address or message.ciaddr
             where = as_text(requested) if requested else ""
             to = ",".join(f"n{host}" for host in hosts) or "nobody"
-            self.trace.log(f"c{client} > {to} {_DHCP_NAMES.get(kind, '?')} {where} xid {message.xid:x}")
+            self.trace.log(f"c{client} > {to} {c.MESSAGE_TYPE_NAMES.get(kind, '?')} {where} xid {message.xid:x}")
 
     # --- reports --------------------------------------------------------------------------------
 
@@ -327,8 +321,8 @@ def _read_entries(data: bytes, layout: struct.Struct) -> Iterator[tuple[int, ...
         yield high_half << 32 | low_half, *rest
 
 
-def _read_claims(data: bytes) -> Iterator[tuple[int, int]]:
-    return ((entry[0], entry[1]) for entry in _read_entries(data, _CLAIM))
+def _read_claims(data: bytes) -> list[tuple[int, int]]:
+    return [(entry[0], entry[1]) for entry in _read_entries(data, _CLAIM)]
 
 
 def _read_indices(data: bytes) -> list[int]:

@@ -23,7 +23,6 @@ T = TypeVar("T")
 class Shrunk:
     """The smallest failing simulation run found so far."""
 
-    setup: Setup
     faults: list[Fault]
     clients: list[int]
     report: Report
@@ -34,41 +33,41 @@ class Shrinker:
     """Minimises a simulation that violates ``invariant``. ``on_progress`` receives progress messages."""
 
     def __init__(self, setup: Setup, seed: int, invariant: str, on_progress: Callable[[str], None]) -> None:
+        self._setup = setup
         self._seed = seed
         self._invariant = invariant
         self._on_progress = on_progress
         self._runs = 0
         simulation = world_for(setup)(setup, seed)
-        self._best = Shrunk(setup, simulation.faults, sorted(simulation.clients), simulation.report(), 0)
+        self._best = Shrunk(simulation.faults, sorted(simulation.clients), simulation.report(), 0)
 
     def shrink(self) -> Shrunk | None:
         """Return the smallest failing simulation run found, or None if the original passes."""
-        best = self._best
-        if not self._try(best.setup, best.faults, best.clients):
+        if not self._with_faults(self._best.faults):
             return None
         self._shorten()
-        self._best.faults = self._minimise("faults", self._best.faults, self._with_faults)
-        self._best.clients = self._minimise("clients", self._best.clients, self._with_clients)
-        self._best.faults = self._minimise("faults", self._best.faults, self._with_faults)
+        self._minimise("faults", self._best.faults, self._with_faults)
+        self._minimise("clients", self._best.clients, self._with_clients)
+        self._minimise("faults", self._best.faults, self._with_faults)
         self._best.runs = self._runs
         return self._best
 
     def _with_faults(self, faults: list[Fault]) -> bool:
-        return self._try(self._best.setup, faults, self._best.clients)
+        return self._try(faults, self._best.clients)
 
     def _with_clients(self, clients: list[int]) -> bool:
-        return self._try(self._best.setup, self._best.faults, clients)
+        return self._try(self._best.faults, clients)
 
-    def _try(self, setup: Setup, faults: list[Fault], clients: list[int]) -> bool:
+    def _try(self, faults: list[Fault], clients: list[int]) -> bool:
         """Run a reduced simulation, and keep it if it still fails."""
         if self._runs >= MAX_RUNS:
             return False
         self._runs += 1
-        simulation = world_for(setup)(setup, self._seed, faults=faults, client_numbers=clients)
+        simulation = world_for(self._setup)(self._setup, self._seed, faults=faults, client_numbers=clients)
         report = run(simulation, stop_at_violation=True)
         if self._invariant not in report.invariants():
             return False
-        self._best = Shrunk(setup, faults, clients, report, self._runs)
+        self._best = Shrunk(faults, clients, report, self._runs)
         return True
 
     def _shorten(self) -> None:
@@ -76,9 +75,9 @@ class Shrinker:
         at = min(v.at for v in self._best.report.violations if v.invariant == self._invariant)
         earlier = [fault for fault in self._best.faults if fault.at <= at]
         if len(earlier) < len(self._best.faults):
-            self._try(self._best.setup, earlier, self._best.clients)
+            self._with_faults(earlier)
 
-    def _minimise(self, what: str, items: list[T], still_fails: Callable[[list[T]], bool]) -> list[T]:
+    def _minimise(self, what: str, items: list[T], still_fails: Callable[[list[T]], bool]) -> None:
         """Minimise a list of faults or clients by removing ever smaller parts (delta debugging)."""
         parts = 2
         while items and self._runs < MAX_RUNS:
@@ -91,9 +90,8 @@ class Shrinker:
                     break
             else:
                 if size == 1:
-                    return items
+                    return
                 parts *= 2
-        return items
 
 
 def describe(shrunk: Shrunk) -> Sequence[str]:

@@ -13,7 +13,6 @@ from collections.abc import Callable
 from ..core.state.blocks import BlockState
 from ..dhcp import Message
 from ..dhcp.constants import DISCOVER
-from ..dhcp_client import ClientState
 from .checks.claims import ClaimChecker
 from .checks.leases import MAX_WAIT_S, LeaseChecker
 from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecker
@@ -43,7 +42,7 @@ class Simulation(World):
         setup = self.setup
         self.claims = ClaimChecker(self.observer, self._classic, self.configurations)
         self.owners = OwnerChecker(self.observer, self._classic)
-        self.healing = HealChecker(self.observer, setup.nodes)
+        self.healing = HealChecker(self.observer)
         self.idling = IdleChecker(self.observer)
         self.leaks = LeakChecker(self.observer, bound_s=setup.claim_lifetime_s + setup.refresh_s)
         self.offers = OfferChecker(self.observer, setup.nodes, bound_s=3.0 * setup.tentative_timeout_s + 75.0)
@@ -177,7 +176,7 @@ class Liveness:
         setup = simulation.setup
         clients = simulation.clients.values()
         simulation.leases.check_replicas(clients, [host for host in simulation.ddhcp_hosts() if host.is_up])
-        if all(client.is_served or client.state is ClientState.OFF for client in clients):
+        if not self._unserved():
             return
         # If a node failed just as the faults ended, its addresses become usable only after the others have declared it
         # down and its leases have run out.
@@ -193,7 +192,6 @@ class Liveness:
         network = simulation.network
         network.cuts.clear()
         network.burst_until.clear()
-        waiting = 0
         for host in simulation.hosts.values():
             host.sends_fail = False
             host.set_disk_failing(False)
@@ -212,15 +210,13 @@ class Liveness:
             client.stop_random_actions()
             if client.host not in alive:
                 client.join(rng.choice(alive))
-            waiting += not client.is_served and client.state is not ClientState.OFF
-        simulation.healing.begin(waiting)
+        simulation.healing.begin(len(self._unserved()))
 
     def _watch_convergence(self, began_at: float) -> None:
         """Poll until every running client has an address and no block has two claimants."""
         simulation = self._simulation
         now = simulation.now
-        all_served = all(client.is_served or client.state is ClientState.OFF for client in simulation.clients.values())
-        if all_served and not self._disputed(began_at):
+        if not self._unserved() and not self._disputed(began_at):
             simulation.converged_s = now - began_at
             return
         simulation.engine.after(max(1.0, (now - began_at) / 100), self._watch_convergence, began_at)
@@ -237,11 +233,12 @@ class Liveness:
                 return True
         return False
 
+    def _unserved(self) -> list[Client]:
+        return [client for client in self._simulation.clients.values() if client.is_unserved]
+
     def _check_served(self) -> None:
         simulation = self._simulation
-        for client in simulation.clients.values():
-            if client.is_served or client.state is ClientState.OFF:
-                continue
+        for client in self._unserved():
             simulation.unserved += 1
             if client.host is not None and not client.host.is_classic:
                 simulation.offers.still_waiting(client)

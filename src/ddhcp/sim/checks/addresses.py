@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from ..addresses import as_prefix, as_text, is_delegated, table_key
+from ..addresses import as_text, is_delegated, overlap, table_key
 from ..machine import Host
 from ..observer import Observer
 
@@ -87,14 +87,13 @@ class AddressChecker:
     def __init__(self, observer: Observer) -> None:
         self._observer = observer
         self._holders: dict[int, dict[int, Binding]] = {}  # by address and client
-        self._open: dict[int, list[Duplicate]] = {}  # by address: the duplicates that may still last
+        self._open: list[Duplicate] = []  # the duplicates that may still last
         self.duplicates: list[Duplicate] = []
 
     @property
     def duplicate_seconds(self) -> float:
         """The total duration of all duplicate leases so far."""
-        for address in list(self._open):
-            self._update_durations(address)
+        self._update_durations()
         return sum(duplicate.seconds for duplicate in self.duplicates)
 
     def holders(self, address: int) -> list[Binding]:
@@ -106,8 +105,7 @@ class AddressChecker:
         """Record that a simulated client accepted an ACK."""
         observer = self._observer
         now = observer.engine.now
-        if address in self._open:
-            self._update_durations(address)
+        self._update_durations()
         holders = self._holders.setdefault(address, {})
         is_by_classic = host.realm.is_classic(granter)
         binding = holders.get(client)
@@ -129,21 +127,13 @@ class AddressChecker:
         """Return the unexpired leases of the other prefixes that contain a prefix, or lie in it."""
         if not is_delegated(address):
             return []
-        others = [other for other in self._holders if other != address and is_delegated(other)]
-        overlapping = [other for other in others if as_prefix(other).overlaps(as_prefix(address))]
+        overlapping = [other for other in self._holders if other != address and overlap(other, address)]
         return [lease for other in overlapping for lease in self.holders(other)]
 
     def unbound(self, client: int, address: int) -> None:
         """Record that a simulated client stopped using an address."""
-        if address in self._open:
-            self._update_durations(address)
-            others = [
-                duplicate
-                for duplicate in self._open.pop(address, [])
-                if client not in (duplicate.first.client, duplicate.second.client)
-            ]
-            if others:
-                self._open[address] = others
+        self._update_durations()
+        self._open = [x for x in self._open if x.address != address or client not in (x.first.client, x.second.client)]
         self._holders.get(address, {}).pop(client, None)
 
     def _begin(self, duplicate: Duplicate) -> None:
@@ -152,7 +142,7 @@ class AddressChecker:
         if observer.setup.lan is None:
             duplicate.context += observer.claim_history(observer.setup.pool.index_of(table_key(duplicate.address)))
         self.duplicates.append(duplicate)
-        self._open.setdefault(duplicate.address, []).append(duplicate)
+        self._open.append(duplicate)
         text = f"{as_text(duplicate.address)} is held by c{duplicate.first.client} and c{duplicate.second.client}"
         if duplicate.first.address != duplicate.address:
             text += f", the first as {as_text(duplicate.first.address)}"
@@ -161,16 +151,13 @@ class AddressChecker:
         else:
             observer.violation("I1", text, duplicate.context, address=duplicate.address)
 
-    def _update_durations(self, address: int) -> None:
-        """Update the durations of an address's duplicate leases and close those that have ended."""
+    def _update_durations(self) -> None:
+        """Update the durations of the duplicate leases, and close those that have ended."""
         now = self._observer.engine.now
         still_open = []
-        for duplicate in self._open[address]:
+        for duplicate in self._open:
             end = min(now, duplicate.first.until, duplicate.second.until)
             duplicate.seconds = max(duplicate.seconds, end - duplicate.began_at)
             if end >= now:
                 still_open.append(duplicate)
-        if still_open:
-            self._open[address] = still_open
-        else:
-            del self._open[address]
+        self._open = still_open

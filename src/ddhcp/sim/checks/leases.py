@@ -6,7 +6,6 @@ from collections.abc import Iterable, Sequence
 
 from ...core.policy import DEFAULT_DECLINE_PROBATION_S
 from ...dhcp import Message
-from ...dhcp_client import ClientState
 from ..addresses import as_text
 from ..client import Client
 from ..host import DdhcpHost
@@ -48,7 +47,7 @@ class LeaseChecker:
         # A restarted node may regard a lease as lasting up to one lease time longer than it does.
         free_by = now - MAX_WAIT_S - setup.lease_s
         for client in clients:
-            if client.is_served or client.state is ClientState.OFF or client.waiting_since is None:
+            if not client.is_unserved or client.waiting_since is None:
                 continue
             segments = self._configurations.in_force(client.number)
             if now - client.waiting_since < MAX_WAIT_S or not segments:

@@ -57,53 +57,31 @@ class OwnerChecker:
             self._observer.claim_history(index),
         )  # fmt: skip
 
-    def reset(self) -> None:
-        """Suspend the check for disputed address blocks because simulated faults resume."""
-        self.settled_at = None
-        self._owners.clear()
-
-
-@dataclass(slots=True)
-class Healing:
-    """The multicasts sent and allowed just after a simulation's faults end."""
-
-    disputed: int  # blocks with two claims when the faults ended
-    waiting: int  # clients without an address at that time
-    began_with: int  # the multicasts sent before that time
-    multicasts: int = 0
-    allowed: int = 0
-
 
 class HealChecker:
     """Checks that recovery takes a constant number of multicasts per disputed address block and node (invariant I4)."""
 
     WINDOW_S = 60.0
 
-    def __init__(self, observer: Observer, nodes: int) -> None:
+    def __init__(self, observer: Observer) -> None:
         self._observer = observer
-        self._nodes = nodes
-        self.result: Healing | None = None
 
     def begin(self, waiting: int) -> None:
         """Start counting the multicasts of recovery. ``waiting`` is the number of clients without an address."""
         now = self._observer.engine.now
         disputed = sum(len(record.claimants(now)) > 1 for record in self._observer.blocks.values())
-        self.result = Healing(disputed, waiting, self._observer.multicasts)
-        self._observer.engine.after(self.WINDOW_S, self._end)
+        self._observer.engine.after(self.WINDOW_S, self._end, disputed, waiting, self._observer.multicasts)
 
-    def _end(self) -> None:
-        result = self.result
-        if result is None:
-            return
+    def _end(self, disputed: int, waiting: int, multicasts_before: int) -> None:
         setup = self._observer.setup
-        result.multicasts = self._observer.multicasts - result.began_with
+        multicasts = self._observer.multicasts - multicasts_before
         refresh_period_s = setup.block_timeout_s / 5  # generously short, even for the shortest claim
-        refreshes = self._nodes * (1 + self.WINDOW_S / refresh_period_s)
-        result.allowed = int(MESSAGES_PER_DISPUTE * (result.disputed + self._nodes + result.waiting) + refreshes)
-        if result.multicasts > result.allowed and setup.classic == 0:
+        refreshes = setup.nodes * (1 + self.WINDOW_S / refresh_period_s)
+        allowed = int(MESSAGES_PER_DISPUTE * (disputed + setup.nodes + waiting) + refreshes)
+        if multicasts > allowed and setup.classic == 0:
             self._observer.violation(
-                "I4", f"{result.multicasts} multicasts in {self.WINDOW_S:.0f} s after the heal, {result.allowed} are "
-                f"allowed for {result.disputed} disputed blocks, {self._nodes} nodes, {result.waiting} waiting clients",
+                "I4", f"{multicasts} multicasts in {self.WINDOW_S:.0f} s after the heal, {allowed} are "
+                f"allowed for {disputed} disputed blocks, {setup.nodes} nodes, {waiting} waiting clients",
             )  # fmt: skip
 
 
@@ -147,12 +125,8 @@ class IdleChecker:
         self._shortest_claim_s = {}
         self._packet_kinds = {}
         now = self._observer.engine.now
-        self._claims_at_start = {
-            (number, index)
-            for index, record in self._observer.blocks.items()
-            for number, (_, until) in record.claims.items()
-            if until > now
-        }
+        blocks = self._observer.blocks.items()
+        self._claims_at_start = {(number, index) for index, record in blocks for number in record.claimants(now)}
         self._new_claims.clear()
         self._began_at = now
         self._multicasts_before = self._observer.multicasts
@@ -225,7 +199,7 @@ class LeakChecker:
         now = self.observer.engine.now
         for index in taken:
             record = self.observer.block(index)
-            if any(owner in alive and until > now for owner, (_, until) in record.claims.items()):
+            if alive.intersection(record.claimants(now)):
                 continue
             last = record.last_until
             if last is not None and last + self.bound_s < now:

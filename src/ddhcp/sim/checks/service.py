@@ -29,7 +29,6 @@ class OfferChecker:
         self._nodes = nodes
         self.bound_s = bound_s
         self.stable_at: float | None = None  # from when nodes must serve again; None while faults occur
-        self.latencies: list[float] = []
 
     def has_enough_free_blocks(self, client: int) -> bool:
         """Return whether enough blocks of a client's range are free that it should not wait."""

@@ -7,27 +7,24 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Mapping
 from typing import Any
 
 from ..setup import Setup
-from .family import chosen
+from .family import Fixed, chosen
 
 LARGEST = 100  # nodes
 SIZE_WEIGHTS = (900, 80, 17, 3)  # of swarms of 2 to 5, 6 to 10, 11 to 30, and more nodes
 
 
-def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
+def draw_setup(seed: int, fixed: Fixed) -> Setup:
     """Generate the simulation setup of a seed. ``fixed`` overrides fields."""
     rng = random.Random(f"{seed}/setup")
     # Most swarms are small, since those show the same bugs and are simulated faster.
     sizes = (rng.randint(2, 5), rng.randint(6, 10), rng.randint(11, 30), rng.randint(31, LARGEST))
     (nodes_drawn,) = rng.choices(sizes, SIZE_WEIGHTS)
-    wanted = fixed.get("nodes")
-    nodes = wanted if isinstance(wanted, int) else nodes_drawn
+    nodes = chosen(fixed, "nodes", nodes_drawn)
     clients_drawn = max(2, round(nodes * rng.choice((1.0, 2.0, 4.0)) * rng.uniform(0.5, 1.5)))
-    wanted = fixed.get("clients")
-    clients = wanted if isinstance(wanted, int) else clients_drawn
+    clients = chosen(fixed, "clients", clients_drawn)
     lease_s = rng.choice((20, 60, 60, 120, 300))
     block_bits = rng.choice((2, 3, 4, 5))
     tentative_timeout_s = rng.choice((2, 3, 6, 12))

@@ -118,7 +118,6 @@ class LanSimulation(Site):
     # --- the client networks --------------------------------------------------------------------
 
     def _note_loss(self, client: Client) -> None:
-        """Keep the checks from blaming the servers for a packet that the client network lost."""
         self.observer.trace.log(f"c{client.number} . a packet is lost")
         self.service_reports.forget(client)
         self._continuity.excuse_ignored_requests(client)
@@ -132,25 +131,8 @@ class LanSimulation(Site):
         elif (client := self._by_chaddr.get(message.chaddr)) is not None:
             self._note_loss(client)
 
-    def transmit(self, client: Client, message: Message, destination: int) -> None:
-        segment = self._segments[client.number]
-        servers = self._reachable(client)
-        self._asked_at[client.number] = self.now
-        if destination != c.BROADCAST_ADDRESS:
-            servers = [number for number in servers if segment.server_address(number) == destination]
-        self.observer.client_sent(client.number, servers, message)
-        lost = [number for number in servers if self._is_lost()]
-        if lost:
-            servers = [number for number in servers if number not in lost]
-            self._note_loss(client)
-        if isinstance(client, Client6):  # DHCPv6 clients multicast even the messages for one server
-            self._carry6(client, message, [number for number in self._reachable(client) if number not in lost])
-        else:
-            self._carry(client, message, destination, servers)
-        self._pass_to_checkers(client, message, servers)
-
     def _pass_to_checkers(self, client: Client, message: Message, servers: list[int]) -> None:
-        """Pass a client's message to the checkers. ``servers``: the servers that the message reaches."""
+        self._asked_at[client.number] = self.now
         segment = self._segments[client.number]
         if message.message_type == c.DISCOVER:
             self.service_reports.discovered(client, [self._servers[number] for number in servers])
@@ -176,7 +158,7 @@ class LanSimulation(Site):
         return client.state is ClientState.SELECTING and self.configurations.may_be_moved(client.number, client.address)
 
     def _pause_unserved(self, client: Client) -> None:
-        if not client.is_served and client.state is not ClientState.OFF:
+        if client.is_unserved:
             client.sleep(self.setup.lease_s * client.rng.uniform(0.3, 1.0))
 
     # --- client events --------------------------------------------------------------------------

@@ -71,6 +71,28 @@ class Site(World):
         """Draw whether a packet on a client network is lost."""
         return bool(self._lan.loss) and self._link_rng.random() < self._lan.loss
 
+    def transmit(self, client: Client, message: Message, destination: int) -> None:
+        segment = self._segments[client.number]
+        servers = self._reachable(client)
+        if destination != c.BROADCAST_ADDRESS:
+            servers = [number for number in servers if segment.server_address(number) == destination]
+        self.observer.client_sent(client.number, servers, message)
+        lost = [number for number in servers if self._is_lost()]
+        if lost:
+            servers = [number for number in servers if number not in lost]
+            self._note_loss(client)
+        if isinstance(client, Client6):  # DHCPv6 clients multicast even the messages for one server
+            self._carry6(client, message, [number for number in self._reachable(client) if number not in lost])
+        else:
+            self._carry(client, message, destination, servers)
+        self._pass_to_checkers(client, message, servers)
+
+    def _note_loss(self, client: Client) -> None:
+        """Keep the checks from blaming the servers for a packet that the client network lost."""
+
+    def _pass_to_checkers(self, client: Client, message: Message, servers: list[int]) -> None:
+        """Pass a client's message to the checkers. ``servers``: the servers that the message reaches."""
+
     def _carry(self, client: Client, message: Message, destination: int, servers: list[int]) -> None:
         """Deliver a client's DHCPv4 message to ``servers``. A relay forwards broadcasts, and sets ``giaddr``."""
         segment = self._segments[client.number]

@@ -30,9 +30,11 @@ class Outcome:
     excused: int
 
 
-def _begin(layout: Layout, trace: Sink | None = None) -> Stage:
+def _begin(layout: Layout, events: Sequence[str] = (), trace: Sink | None = None) -> Stage:
     stage = Stage(layout, trace)
     stage.schedule()
+    for name in events:
+        play(stage, name)
     return stage
 
 
@@ -46,10 +48,7 @@ def _end(stage: Stage, events: Sequence[str]) -> Outcome:
 
 def play_one(layout: Layout, events: Sequence[str], trace: Sink | None = None) -> Outcome:
     """Play one sequence. Raises ValueError if an event cannot happen."""
-    stage = _begin(layout, trace)
-    for name in events:
-        play(stage, name)
-    return _end(stage, events)
+    return _end(_begin(layout, events, trace), events)
 
 
 def play_sample(layout: Layout, length: int, seed: int) -> Outcome:
@@ -65,9 +64,7 @@ def play_sample(layout: Layout, length: int, seed: int) -> Outcome:
 
 def play_all(layout: Layout, length: int, prefix: Sequence[str] = ()) -> Iterator[Outcome]:
     """Play every sequence of up to ``length`` events that begins with ``prefix``."""
-    stage = _begin(layout)
-    for name in prefix:
-        play(stage, name)
+    stage = _begin(layout, prefix)
     reading, writing = os.pipe()
     child = _fork(stage, list(prefix), "", length, writing)
     os.close(writing)

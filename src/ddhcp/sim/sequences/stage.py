@@ -14,8 +14,6 @@ from dataclasses import replace
 from ...core import Node
 from ...core.effects import SendDhcp
 from ...core.views import RedundancyView
-from ...dhcp import Message
-from ...dhcp import constants as c
 from ...dhcp_client import ClientState
 from ..client import Client
 from ..client6 import Client6
@@ -188,17 +186,6 @@ class Stage(Site):
         if self.can_all_synchronise() and min(partner_counts) == len(self.servers) - 1:
             self.judge.synchronised({host.number for host in self.servers})
             self.with_replaced_disk.clear()
-
-    def transmit(self, client: Client, message: Message, destination: int) -> None:
-        segment = self._segments[client.number]
-        servers = self._reachable(client)
-        if destination != c.BROADCAST_ADDRESS:
-            servers = [number for number in servers if segment.server_address(number) == destination]
-        self.observer.client_sent(client.number, servers, message)
-        if isinstance(client, Client6):  # DHCPv6 clients multicast even the messages for one server
-            self._carry6(client, message, self._reachable(client))
-        else:
-            self._carry(client, message, destination, servers)
 
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         """Tell the judge of an ACK: whether its server was misled, and which other servers could know of it."""
