@@ -9,7 +9,7 @@ from ddhcp.testbed.lifecycle import CapturedPacket, classic_per_s, describe, pre
 
 def test_summary_counts_packets_bytes_and_peak() -> None:
     instants = (0.0, 1.0, 1.05, 1.09, 1.11, 1.3)
-    found = summarise([CapturedPacket(at, number % 2, 100) for number, at in enumerate(instants)], 2, 10.0)
+    found = summarise([CapturedPacket(at, 100) for at in instants], 2, 10.0)
     assert (found.packets, found.bytes, found.peak) == (6, 600, 3)
     assert found.packets_per_node_s == pytest.approx(0.3)
     assert found.bytes_per_node_s == pytest.approx(30.0)

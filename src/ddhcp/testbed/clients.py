@@ -49,7 +49,6 @@ class LeaseEvent:
 class Client:
     """A snapshot of a client host: its realm (client network), interface address and running DHCP clients."""
 
-    number: int
     realm: int | None
     mac: str
     address: str | None
@@ -95,7 +94,6 @@ class Clients:
         bridges = {realm: links.get(layout.realm_bridge(realm)) for realm in self._network.realm_numbers()}
         realm_of_bridge = {bridge.index: realm for realm, bridge in bridges.items() if bridge is not None}
         return Client(
-            number=client,
             realm=realm_of_bridge.get(port.master) if port else None,
             mac=layout.client_mac(client),
             address=self.address(client),

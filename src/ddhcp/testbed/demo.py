@@ -173,13 +173,10 @@ class Demo:
 
     def _first_lease(self) -> str:
         if self._program is programs.BUILTIN:
-            self._console.heading(
-                "A client in realm 0. (No usable DHCP client is installed, so it runs the testbed's own.)"
-            )
+            program = "(No usable DHCP client is installed, so it runs the testbed's own.)"
         else:
-            self._console.heading(
-                f"A client in realm 0. It runs {self._program.name}, unmodified ({self._program.path()})."
-            )
+            program = f"It runs {self._program.name}, unmodified ({self._program.path()})."
+        self._console.heading(f"A client in realm 0. {program}")
         self._client = client = self._clients.add(0)
         self._clients.start(client, self._program, tied=True)
         took_s = self._wait("lease", lambda: self._lease() is not None, _LEASE_TIMEOUT_S)

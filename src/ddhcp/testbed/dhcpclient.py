@@ -34,7 +34,6 @@ _MIN_MESSAGE_BYTES = 300  # bytes; some relays and servers drop shorter messages
 FRAME_SIZE = 65536
 _MAX_IDLE_S = 3600.0
 _ETH_P_ALL = 3
-_PACKET_OUTGOING = 4
 _SOL_PACKET = 263
 _PACKET_ADD_MEMBERSHIP = 1
 _PACKET_MR_PROMISC = 1
@@ -223,7 +222,7 @@ class ClientGroup:
                 frame, address = self._socket.recvfrom(FRAME_SIZE)
             except OSError:  # no frame is left, or the interface went down and the clients will retransmit
                 break
-            if address is None or address[2] != _PACKET_OUTGOING:
+            if address is None or address[2] != socket.PACKET_OUTGOING:
                 self._receive(frame)
         now = time.monotonic()
         for client in self.clients.values():

@@ -51,10 +51,9 @@ _FILTER = (
 
 @dataclass(frozen=True, slots=True)
 class CapturedPacket:
-    """A captured peer packet: monotonic time, sender's realm (one node's client network) and frame size."""
+    """A captured peer packet: monotonic time and frame size."""
 
     at: float
-    realm: int
     size: int
 
 
@@ -80,36 +79,25 @@ class IdleTraffic:
     classic_per_s: float | None = None
 
 
-class PeerCapture:
-    """Captures the nodes' packets at their bridge ports."""
-
-    def __init__(self, realms: Sequence[int]) -> None:
-        self._realms = {layout.server_port(realm): realm for realm in realms}
-        # Only ETH_P_ALL sockets see frames before the bridge consumes them.
-        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL))
+def _capture(realms: Iterable[int], seconds: float, progress: Callable[[float], None]) -> list[CapturedPacket]:
+    """Capture the nodes' packets at their bridge ports for ``seconds``."""
+    ports = {layout.server_port(realm) for realm in realms}
+    sent = []
+    # Only ETH_P_ALL sockets see frames before the bridge consumes them.
+    with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL)) as tap:
         program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in _FILTER))
         head = struct.pack("HP", len(_FILTER), ctypes.addressof(program))
-        self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, head)
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
-        self._socket.settimeout(_POLL_S)
-
-    def listen(self, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> list[CapturedPacket]:
-        """Capture peer traffic for ``seconds`` and return the packets."""
-        sent = []
+        tap.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, head)
+        tap.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
+        tap.settimeout(_POLL_S)
         end = time.monotonic() + seconds
         while (now := time.monotonic()) < end:
             progress(end - now)
             with contextlib.suppress(TimeoutError):
-                data, source = self._socket.recvfrom(65536)
-                interface = source[0]
-                kind = source[2]
-                if kind != socket.PACKET_OUTGOING and interface in self._realms:
-                    sent.append(CapturedPacket(time.monotonic(), self._realms[interface], len(data)))
-        return sent
-
-    def close(self) -> None:
-        """Stop capturing peer traffic."""
-        self._socket.close()
+                data, (interface, _, kind, *_) = tap.recvfrom(65536)
+                if kind != socket.PACKET_OUTGOING and interface in ports:
+                    sent.append(CapturedPacket(time.monotonic(), len(data)))
+    return sent
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,12 +127,11 @@ def measure(network: Network, seconds: float, progress: Callable[[float], None] 
     if not pids:
         raise TestbedError("no node is running; `./network-test srv-start N ./ddhcp` starts one")
     every_pid = [pid for of_node in pids.values() for pid in of_node]
-    with contextlib.closing(PeerCapture(list(pids))) as tap:
-        before = usage(every_pid)
-        began_at = time.monotonic()
-        sent = tap.listen(seconds, progress)
-        after = usage(every_pid)
-        taken_s = time.monotonic() - began_at
+    before = usage(every_pid)
+    began_at = time.monotonic()
+    sent = _capture(pids, seconds, progress)
+    after = usage(every_pid)
+    taken_s = time.monotonic() - began_at
     answers = [_predictions(NodeControl(network.runtime_directory(realm) / SOCKET_NAME)) for realm in pids]
     predictions = [rates for rates in answers if rates is not None]
     have_all_answered = len(predictions) == len(pids)

@@ -37,7 +37,6 @@ class TestbedError(Exception):
 class Realm:
     """A snapshot of a realm (one node's client network). ``complete``: all its interfaces and addresses exist."""
 
-    number: int
     complete: bool
     server_address: str | None
     processes: tuple[Process, ...]
@@ -243,7 +242,6 @@ class Network:
         with Netlink() as main, Netlink(namespace) as inside:
             server = inside.links().get(layout.SERVER_INTERFACE)
             return Realm(
-                number=realm,
                 complete=self._is_complete(main, realm),
                 server_address=inside.ipv6_link_local(server.index) if server else None,
                 processes=tuple(self.processes(layout.node_namespace(realm))),

@@ -27,13 +27,11 @@ GRACE_S = 5.0  # for a daemon's clean shutdown
 class Process:
     """A process in a namespace of the test network.
 
-    ``ours``: started directly or indirectly by the testbed, not by a user's ``ip netns exec``. ``namespace``: the inode
-    of its network namespace.
+    ``ours``: started directly or indirectly by the testbed, not by a user's ``ip netns exec``.
     """
 
     pid: int
     command: tuple[str, ...]
-    namespace: int
     ours: bool
 
 
@@ -52,11 +50,10 @@ def in_namespaces(inodes: Iterable[int]) -> list[Process]:
     marked_mount_namespaces: set[int] = set()
     for entry in sorted((p for p in Path("/proc").iterdir() if p.name.isdigit()), key=lambda p: int(p.name)):
         with contextlib.suppress(OSError):  # the process has exited, or belongs to another user
-            inode = (entry / "ns/net").stat().st_ino
-            if inode in wanted:
+            if (entry / "ns/net").stat().st_ino in wanted:
                 mount_namespace = (entry / "ns/mnt").stat().st_ino
                 command = (entry / "cmdline").read_bytes().rstrip(b"\0").split(b"\0")
-                process = Process(int(entry.name), tuple(map(os.fsdecode, command)), inode, _has_mark(entry))
+                process = Process(int(entry.name), tuple(map(os.fsdecode, command)), _has_mark(entry))
                 found.append((process, mount_namespace))
                 if process.ours and mount_namespace != _own_mount_namespace():
                     marked_mount_namespaces.add(mount_namespace)
@@ -71,13 +68,13 @@ def _own_mount_namespace() -> int:
 def terminate(processes: Iterable[Process]) -> None:
     """Send SIGTERM, then SIGKILL to processes that remain after ``GRACE_S``."""
     with contextlib.ExitStack() as stack:
-        waiting: dict[int, Process] = {}
+        waiting: set[int] = set()
         poll = select.poll()
         for process in processes:
             with contextlib.suppress(ProcessLookupError):
                 fd = syscalls.pidfd_open(process.pid)
                 stack.callback(os.close, fd)
-                waiting[fd] = process
+                waiting.add(fd)
                 poll.register(fd, select.POLLIN)
                 syscalls.pidfd_send_signal(fd, signal.SIGTERM)
 
@@ -86,7 +83,7 @@ def terminate(processes: Iterable[Process]) -> None:
             while waiting and (left_s := give_up_at - time.monotonic()) > 0:
                 for exited, _ in poll.poll(left_s * 1000):
                     poll.unregister(exited)
-                    del waiting[exited]
+                    waiting.remove(exited)
 
         wait_for_exits()
         for fd in waiting:
