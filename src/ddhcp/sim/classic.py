@@ -259,8 +259,11 @@ class ClassicHost(Host):
                     continue
             else:
                 block.needless_since = None
-            spares += self._pool.block_size - self._blocks_of_unleasable.count(block.index) - len(block.leases or {})
+            spares += self._pool.block_size - self._unleasable_in(block.index) - len(block.leases or {})
         return spares
+
+    def _unleasable_in(self, index: BlockIndex) -> int:
+        return self._blocks_of_unleasable.count(index)
 
     def _claim_more(self, spares: int) -> None:
         """Begin to inquire free blocks until, with the ``spares`` free addresses, they cover ``spare_leases``."""
