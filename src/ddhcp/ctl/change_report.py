@@ -6,6 +6,7 @@ entry is a global setting, with a key such as ``dhcp.lease-time``, or a table, s
 
 from __future__ import annotations
 
+import argparse
 import tomllib
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, cast
@@ -36,6 +37,12 @@ def print_lines(*lines: str) -> None:
 
     for line in lines:
         print(safe(line))
+
+
+def say(options: argparse.Namespace, *lines: str) -> None:
+    """Like :func:`print_lines`, unless ``--json`` is given."""
+    if not options.json:
+        print_lines(*lines)
 
 
 def difference(reply: replies.Difference, limit: int | None = MAX_CHANGES) -> Iterator[str]:

@@ -190,16 +190,13 @@ class ClientLookup:
             return {(self.mac,): None}
         if self.identifier:
             return {(self._identifier_text(self.identifier),): None}
-        reserved = self._devices_by_reservation()
+        reserved: Candidates = {reserved_device(x): x["address"] for x in self.reservations if reserved_device(x)}
         is_holder_meant = self.address is not None and not prefer_reservation and not self.called_reservations
         if reserved and not is_holder_meant:
             return reserved
         if leased := self._devices_by_ipv4_lease(may_have_ended=not reserved):
             return leased
         return reserved or self._devices_by_ipv6_lease() or self._devices_without_address()
-
-    def _devices_by_reservation(self) -> Candidates:
-        return {reserved_device(host): host["address"] for host in self.reservations if reserved_device(host)}
 
     def _devices_by_ipv4_lease(self, *, may_have_ended: bool) -> Candidates:
         """Return the holders of the matching leases, and set ``name``.

@@ -26,6 +26,7 @@ from .change_report import (
     log_entry,
     losses,
     print_lines,
+    say,
     summary,
     warnings,
 )
@@ -144,9 +145,9 @@ def apply(daemon: Daemon, options: argparse.Namespace) -> Printed:
     reply = _confirmed_change(daemon, options, commands.CONFIG_APPLY, prune=options.prune, **_upload(options))
     # The file lists no subnets or devices, so the daemon has kept those, but it has removed other settings. The user
     # probably meant to merge a fragment.
-    if reply.get("kept") and reply["counts"]["removed"] and not options.json:
+    if reply.get("kept") and reply["counts"]["removed"]:
         undo = "" if options.dry_run else "ddhcpctl config rollback, then "
-        print_lines(f"To add the file and remove nothing: {undo}ddhcpctl config merge FILE")
+        say(options, f"To add the file and remove nothing: {undo}ddhcpctl config merge FILE")
     return reply
 
 
@@ -188,9 +189,8 @@ def rollback(daemon: Daemon, options: argparse.Namespace) -> Printed:
 def log(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Print the recorded changes of the shared configuration, or one of them in full."""
     reply = daemon.ask(commands.CONFIG_LOG, version=options.log_version)
-    if not options.json:
-        lines = [line for entry in reply["log"] for line in log_entry(entry)]
-        print_lines(*(lines[:-1] or ["No change is recorded."]))  # without the last entry's empty line
+    lines = [line for entry in reply["log"] for line in log_entry(entry)]
+    say(options, *(lines[:-1] or ["No change is recorded."]))  # without the last entry's empty line
     return reply
 
 
@@ -234,6 +234,5 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Printed:
 def resolve(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Clear the conflict warnings of the shared configuration, keeping the later of any two concurrent edits."""
     reply = daemon.ask(commands.CONFIG_RESOLVE)
-    if not options.json:
-        print_lines("No conflicts remain.", *confirmations(reply))
+    say(options, "No conflicts remain.", *confirmations(reply))
     return reply

@@ -11,7 +11,6 @@ import tempfile
 from pathlib import Path
 
 from ..control_protocol import commands
-from .change_report import print_lines
 from .config_commands import ask, change, is_interactive, preview, read_toml
 from .connection import CtlError
 from .daemon_client import Daemon, Printed
@@ -65,7 +64,7 @@ def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, ver
             return change(daemon, options, commands.CONFIG_APPLY, is_previewed=True, **request)
         if answer != "e":
             raise CtlError("cancelled; nothing was changed")
-        print_lines("")
+        print()
 
 
 def _run_editor(path: Path) -> None:

@@ -38,7 +38,7 @@ class PoolMap:
             for owner, state, blocks in counts:
                 if state in _OWNED_STATES:
                     self.blocks[owner] += blocks
-        self.symbols: dict[int, tuple[str, str]] = {}  # each owner's character and style
+        self.symbols: dict[int, tuple[str, str]] = {}  # each owner's character and style, largest first
         letters_used = 0
         largest_first = sorted(range(len(self.blocks)), key=lambda owner: -self.blocks[owner])
         for owner in largest_first:
@@ -82,9 +82,7 @@ class PoolMap:
     def legend(self) -> list[Text]:
         """Return one legend line of the pool map per owning node, largest first."""
         lines = []
-        largest_first = sorted(self.symbols, key=lambda position: -self.blocks[position])
-        for position in largest_first[: len(LETTERS)]:
-            symbol, style = self.symbols[position]
+        for position, (symbol, style) in list(self.symbols.items())[: len(LETTERS)]:
             owner = self._map["owners"][position]
             node_id = owner["node_id"] if owner["node_id"].strip("0") else "unknown owner"
             who = owner.get("name") or owner["address"] or node_id
@@ -94,10 +92,5 @@ class PoolMap:
             lines.append(line)
         size = self._map["cell_size"]
         cell_text = "one block" if size == 1 else f"{size} blocks"
-        lines.append(
-            Text(
-                f"{FREE} free   {TENTATIVE} being claimed   {CLAIMING} being claimed here   cell: {cell_text}",
-                style="dim",
-            )
-        )
-        return lines
+        states = f"{FREE} free   {TENTATIVE} being claimed   {CLAIMING} being claimed here"
+        return [*lines, Text(f"{states}   cell: {cell_text}", style="dim")]

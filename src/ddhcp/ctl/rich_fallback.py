@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import textwrap
 from collections.abc import Iterable
+from itertools import zip_longest
 from typing import Any
 
 from ..console.wrapping import has_command, wrap
@@ -91,9 +92,8 @@ class Table:
             widths[widths.index(max(widths))] -= 1
         is_right = self._is_right or [False] * len(widths)
         for row in rows:
-            cells = [list(_text(cell).lines(size)) for cell, size in zip(row, widths, strict=True)]
-            for line_number in range(max(map(len, cells))):
-                parts = [cell[line_number] if line_number < len(cell) else "" for cell in cells]
+            cells = [_text(cell).lines(size) for cell, size in zip(row, widths, strict=True)]
+            for parts in zip_longest(*cells, fillvalue=""):
                 sized = zip(parts, widths, is_right, strict=True)
                 yield self._gap.join(f"{part:{'>' if right else '<'}{size}}" for part, size, right in sized).rstrip()
 

@@ -82,15 +82,11 @@ BLOCK_COLUMNS = (("block", 7), ("first address", 15), ("state", 9), ("owner", 24
 
 def block_cells(row: replies.Block) -> tuple[str, ...]:
     """Format the table cells of one address block."""
-    owner = row.get("owner_name") or row["owner_address"] or _owner(row["owner"])
+    node_id = row["owner"] if row["owner"].strip("0") else "-"  # a block without an owner has zeros
+    owner = row.get("owner_name") or row["owner_address"] or node_id
     owner = "this server" if row["state_name"] == "ours" else owner
     cells = (row["index"], row["first"], row["state_name"], owner, row["leased"], duration(row["timeout_s"]))
     return tuple(map(safe, cells))
-
-
-def _owner(node_id: str) -> str:
-    """Return a node ID, or "-" for the zeros of a block without an owner."""
-    return node_id if node_id.strip("0") else "-"
 
 
 def leases(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
