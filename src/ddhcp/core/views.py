@@ -258,7 +258,6 @@ class Totals:
     blocks: tuple[int, ...]
     orphans: int
     held: int
-    leases_free: int
     leases_offered: int
     leases_leased: int
     bindings: int

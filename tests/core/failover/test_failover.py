@@ -554,5 +554,5 @@ def test_a_server_borrows_from_a_partner_whose_claims_it_has_missed_at_its_start
     lan.run_for(cut_off_s)
     lan.partition(False)
     lan.run_for(15)
-    assert lan.nodes[0].inspect.totals().leases_free == 0
+    assert lan.nodes[0].subnets.free_here() == 0
     assert lan.arrive(1, at=0)

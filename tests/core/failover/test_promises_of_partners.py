@@ -248,11 +248,11 @@ def test_the_partner_dies_during_maintenance_and_is_declared_down(lan, a):
 def test_a_server_that_stops_just_after_its_partner_has_died_keeps_its_free_addresses(lan, a):
     lan.arrive(6)
     notice(lan)
-    free = lan.nodes[a].inspect.totals().leases_free
+    free = lan.nodes[a].subnets.free_here()
     lan.stopped.add(1 - a)
     lan.stop(a)
     lan.start(a)
-    assert lan.nodes[a].inspect.totals().leases_free >= free > KEPT
+    assert lan.nodes[a].subnets.free_here() >= free > KEPT
 
 
 @pytest.mark.first_case_quick

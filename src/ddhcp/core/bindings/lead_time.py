@@ -52,9 +52,6 @@ class AckGate(Component):
         self._publisher = publisher
         self._waiting: OrderedDict[Address, _Waiting] = OrderedDict()
 
-    def _reachable_replicas(self, address: Address) -> int:
-        return sum(not peer.is_unreachable for peer in self._replica_sets.at(address).peers)
-
     def wait(self, address: Address, length: Length, at: NodeIdentity, reply: Reply, now: float) -> None:
         """Reply to a request through node ``at`` once the pending binding is replicated, or after ``WAIT_S``."""
         generation = self._leases.generation(address)
@@ -89,7 +86,8 @@ class AckGate(Component):
         wanted = self._context.config.replicas_before_ack
         if waiting is not None and wanted > 1:
             waiting.stored_at = tuple({*waiting.stored_at, member})
-            if len(waiting.stored_at) < min(wanted, self._reachable_replicas(lease.address)):
+            reachable = sum(not peer.is_unreachable for peer in self._replica_sets.at(lease.address).peers)
+            if len(waiting.stored_at) < min(wanted, reachable):
                 return
         lease.is_pending = False
         if waiting is not None:

@@ -20,7 +20,7 @@ from ..membership.rivals import RivalView
 from ..pool import FIRST_SLOT
 from ..state.component import Component
 from ..state.decision_log import NO_IAID, Decision
-from ..state.lease import LEASED
+from ..state.lease import LEASED, Lease
 from ..state.outcomes import SAME_ATTEMPT_S, Attempts, Contest
 from ..wiring import Components
 from .clients import ClientInspection
@@ -91,6 +91,11 @@ def _is_refusal(decision: Decision) -> bool:
     return wants_address and decision.outcome in ("ignored", "refused", "waiting")
 
 
+def _is_granted_since(lease: Lease | None, since: float) -> bool:
+    """Return whether a replica has granted a lease at about ``since`` or later."""
+    return lease is not None and lease.state is LEASED and lease.renewed_at > since - SAME_ATTEMPT_S
+
+
 class ServiceInspection(Component):
     """Rates a node by the outcomes of its clients' requests. Takes time for each client that lacks a lease."""
 
@@ -145,12 +150,11 @@ class ServiceInspection(Component):
 
     def _has_replacement(self, chaddr: bytes, decision: Decision) -> bool:
         """Return whether a peer has replaced a refused address, which may be in no scope and so names none."""
-        return decision.outcome == "refused" and self._is_leased_since(chaddr, decision.at)
+        return decision.outcome == "refused" and _is_granted_since(self._leases.of(b"", chaddr), decision.at)
 
     def _is_served_by_peer(self, chaddr: bytes, decision: Decision) -> bool:
         scope = self._leases.plan.scope_at(decision.wanted_in or decision.address)
-        lease = None if scope is None else self._leases.in_scope(scope, b"", chaddr)
-        return lease is not None and lease.state is LEASED and lease.renewed_at > decision.at - SAME_ATTEMPT_S
+        return scope is not None and _is_granted_since(self._leases.in_scope(scope, b"", chaddr), decision.at)
 
     def _is_remedied(self, chaddr: bytes, decision: Decision) -> bool:
         """Return whether the operator has allowed a device, or reserved it an IPv4 address, since it was refused."""
@@ -205,9 +209,8 @@ class ServiceInspection(Component):
     def _summary(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
         """Summarise clients that try in vain; None if a sample shows that peers have served them."""
         # A peer may have served the client unnoticed: by Rapid Commit, or at another access point.
-        sample = [
-            (chaddr, tries) for chaddr, tries in clients[:MAX_LOOKUPS] if not self._is_leased_since(chaddr, tries.at)
-        ]
+        first = clients[:MAX_LOOKUPS]
+        sample = [(key, tries) for key, tries in first if not _is_granted_since(self._leases.of(b"", key), tries.at)]
         if not sample:
             return None
         clients = sample + clients[MAX_LOOKUPS:]
@@ -223,11 +226,6 @@ class ServiceInspection(Component):
         wanted_in = {decision.wanted_in for key, _ in clients for decision in self._decisions.of(key)}
         scopes = frozenset([x for x in map(self._leases.plan.scope_at, filter(None, wanted_in)) if x is not None])
         return Unserved(len(devices), reason, chaddr, seconds, is_failing=failed >= max(1, served), scopes=scopes)
-
-    def _is_leased_since(self, chaddr: bytes, since: float) -> bool:
-        """Return whether a replica has granted the client a lease at about ``since`` or later."""
-        lease = self._leases.of(b"", chaddr)
-        return lease is not None and lease.state is LEASED and lease.renewed_at > since - SAME_ATTEMPT_S
 
     def _contested(self, now: float) -> tuple[ContestedAddress, ...]:
         contests = {contest.address: contest for contest in self._outcomes.contests.values() if contest.until > now}
