@@ -125,10 +125,10 @@ class Check:
             *self._findings_of_peers(trials, own),
             *_missing_routers_and_dns(offered),
             *self._unreachable_resolvers(cut_off, offered),
-            *_failing_resolvers(trials, reported=cut_off),
+            *_failing_resolvers(trials, offered, reported=cut_off),
             *self._failing_own_resolvers(trials, reports),
+            *_silent_routers(trials, offered),
         ]
-        found += _silent_routers(trials)
         shared = {network for network, judgement in judged.items() if len(judgement.servers) > 1}
         undated = {peer: dated.report for peer, dated in reports.items()}
         found += SinglePoints(self._node, trials, undated, shared, self._name).findings()
@@ -242,11 +242,10 @@ def _missing_routers_and_dns(offered: list[Offered]) -> Iterator[Finding]:
         )
 
 
-def _silent_routers(trials: Trials) -> Iterator[Finding]:
+def _silent_routers(trials: Trials, offered: list[Offered]) -> Iterator[Finding]:
     """Report the routers that answer none of the servers on their link."""
     asked = [each for trial in trials.values() for each in trial.routers]
     silent = {each.address for each in asked} - {each.address for each in asked if each.has_answered}
-    offered = [each for trial in trials.values() for each in trial.offered]
     uses = [f"{router} for {offer.network}" for offer in offered for router in offer.routers if router in silent]
     if found := list(dict.fromkeys(uses)):
         yield finding(
@@ -267,7 +266,7 @@ def _cut_off_from_resolvers(trials: Trials) -> dict[str, list[NodeIdentity]]:
     return cut_off
 
 
-def _failing_resolvers(trials: Trials, reported: Container[str]) -> Iterator[Finding]:
+def _failing_resolvers(trials: Trials, offered: list[Offered], reported: Container[str]) -> Iterator[Finding]:
     """Report the DNS servers that fail for every DHCP server that asked them, except the ``reported`` ones.
 
     A DNS server that works for some is not reported: the others may merely have no route to it.
@@ -276,7 +275,7 @@ def _failing_resolvers(trials: Trials, reported: Container[str]) -> Iterator[Fin
     working = {each.address for each in asked if not each.fault}
     faults = {each.address: each.fault for each in asked if each.address not in working}
     for address, fault in list(faults.items())[:MAX_NAMED]:
-        users = [x.network for trial in trials.values() for x in trial.offered if address in x.dns_servers]
+        users = [each.network for each in offered if address in each.dns_servers]
         yield finding(
             "dns-failing",
             f"The DNS server {address} of the clients in {listed(list(dict.fromkeys(users)))} {fault}. Repair it, or "

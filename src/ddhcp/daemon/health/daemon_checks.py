@@ -87,8 +87,7 @@ def daemon_findings(
     yield from _server_link(node, daemon)
     yield from _links(daemon)
     yield from _dhcp6(daemon.dhcp6)
-    yield from _store(daemon, [peer for peer in view.peers if peer.is_partner])
-    yield from _replaced_store(daemon, peers)
+    yield from _store(daemon, peers, [peer for peer in view.peers if peer.is_partner])
     yield from _registry(node.inspect.registry(now))
     yield from _waiting(node.inspect.totals())
     yield from _peers(node, daemon, peers, view, now)
@@ -180,7 +179,7 @@ def _dhcp6(status: Dhcp6Status) -> Iterable[Finding]:
         yield finding("routes-failing", f"Routes to delegated prefixes are out of step ({status.route_error}).")
 
 
-def _store(daemon: DaemonState, partners: list[ReplicaPeerView]) -> Iterable[Finding]:
+def _store(daemon: DaemonState, peers: list[PeerView], partners: list[ReplicaPeerView]) -> Iterable[Finding]:
     if daemon.is_broken:
         yield finding(
             "rebuilding",
@@ -212,9 +211,6 @@ def _store(daemon: DaemonState, partners: list[ReplicaPeerView]) -> Iterable[Fin
             f"Leases cannot be written to the disk ({daemon.store_error}), so clients get no answers from this server. "
             "Check for a full or failing disk; writes are retried automatically.",
         )
-
-
-def _replaced_store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Finding]:
     if daemon.was_store_corrupt and daemon.uptime_s < REPLACED_WITHIN_S and not any(peer.is_ours for peer in peers):
         yield finding(
             "store-replaced",

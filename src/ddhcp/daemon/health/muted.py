@@ -6,14 +6,11 @@ same holds for a server without a working link to its peers.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
-
-from .occurrences import Finding
 
 MUTED: Final = "This server cannot write to its disk, and so sends nothing to its partners."
 
-# The findings that a muted server's own silence can cause.
+# The findings that a muted server's own silence can cause. They would blame a partner for this server's own fault.
 UNKNOWN_WHILE_MUTED: Final = frozenset(
     {
         "peer-missing",
@@ -35,8 +32,3 @@ UNKNOWN_WHILE_MUTED: Final = frozenset(
         "subnet-not-redundant",
     }
 )
-
-
-def known_while_muted(findings: Iterable[Finding]) -> list[Finding]:
-    """Leave out the findings that would blame a partner for this server's own fault."""
-    return [each for each in findings if each.name not in UNKNOWN_WHILE_MUTED]

@@ -28,7 +28,7 @@ from .islands import island_findings
 from .lacking_subnets import subnet_lack_findings
 from .last_check import LastCheck
 from .local_settings import Tokens, describe, setting_findings
-from .muted import known_while_muted
+from .muted import UNKNOWN_WHILE_MUTED
 from .occurrences import Finding, finding
 from .own_address import own_address_findings
 from .redundancy import redundancy_findings, redundancy_status
@@ -170,7 +170,7 @@ class Health:
         # Partners also hear each other on a client link, but the nodes of a mesh only on the server link.
         is_cut_off = daemon.is_unplugged if has_partners else not daemon.server_link_up
         if inspect.is_muted or is_cut_off:
-            found = known_while_muted(found)
+            found = [each for each in found if each.name not in UNKNOWN_WHILE_MUTED]
         found.sort(key=lambda each: (each.level != FAILING, each.name == "no-peers"))  # that one follows its causes
         return Survey(found, daemon, peers, redundancy, available, judged, failover, admitted, mesh)
 

@@ -380,13 +380,11 @@ class SubnetRedundancy:
         peers = self._peers(reports, now)
         subnets = node.subnets.reach.subnets()
         announcing = node.subnets.reach.servers(subnets, [*peers.partners, *peers.others])
-        found = {
-            subnet.network: Judgement(subnet, is_muted=node.inspect.is_muted, has_partners=bool(peers.partners))
-            for subnet in subnets
-        }
+        found = {}
         for subnet in subnets:
+            found[subnet.network] = Judgement(subnet, is_muted=node.inspect.is_muted, has_partners=bool(peers.partners))
             if subnet.key is not None:  # it has something to lease
-                self._add_servers(found[subnet.network], subnet, announcing[subnet.network], peers, now)
+                self._add_servers(found[subnet.network], announcing[subnet.network], peers, now)
         return found
 
     def _peers(self, reports: Mapping[NodeIdentity, Dated], now: float) -> _Peers:
@@ -410,10 +408,9 @@ class SubnetRedundancy:
             },
         )
 
-    def _add_servers(
-        self, judgement: Judgement, subnet: SubnetReach, announcing: list[NodeIdentity], peers: _Peers, now: float
-    ) -> None:
+    def _add_servers(self, judgement: Judgement, announcing: list[NodeIdentity], peers: _Peers, now: float) -> None:
         """Judge this server, its partners, and the other servers of one subnet."""
+        subnet = judgement.subnet
         seen = _seen_in(subnet.network, peers.reports, now)
         seen_of_absent = list(_seen_in(subnet.network, peers.last_reports, now).values())
         possible = _possible_servers(subnet, announcing, peers.partners, seen)

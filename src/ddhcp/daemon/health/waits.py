@@ -187,12 +187,10 @@ def _withholding(view: RedundancyView, addresses: str) -> list[WaitView]:
 
 def taken_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
     """If a takeover withholds addresses in ``subnets``, say for how long; else return None."""
-    waits = [wait for wait in view.waits if not subnets.isdisjoint(wait.subnets)]
-    for kind in (PARTNERS_FREE, ENDED):
-        if found := [wait for wait in waits if REASONS[wait.reason].addresses == kind]:
-            return f"{SUBJECTS[kind]} are withheld {time_left(found[0].ends_s)}. {WHEN_TO_END}"
-    if claimed := [wait for wait in waits if REASONS[wait.reason].addresses == CLAIMED_BLOCKS]:
-        return f"{SUBJECTS[CLAIMED_BLOCKS]} are withheld {time_left(claimed[0].ends_s)}"
+    for kind in _TAKEN_OVER:
+        if found := [wait for wait in _withholding(view, kind) if not subnets.isdisjoint(wait.subnets)]:
+            text = f"{SUBJECTS[kind]} are withheld {time_left(found[0].ends_s)}"
+            return text if kind == CLAIMED_BLOCKS else f"{text}. {WHEN_TO_END}"
     return None
 
 
