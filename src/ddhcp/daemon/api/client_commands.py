@@ -286,7 +286,7 @@ class ClientCommands:
                 is_meant = mac in (None, client.mac) and (client_id is None or _has_client_id(client, client_id))
             else:
                 held = client.binding
-                who = client.binding.duid.hex(":")
+                who = held.duid.hex(":")
                 is_meant = mac in (None, held.mac) and (duid in ("", who) or read_duid(duid) == held.duid)
             if not is_meant:
                 raise RequestError(f"{text} is leased to another client by now: {who}", "conflict")
@@ -296,20 +296,20 @@ class ClientCommands:
             if arguments["dry_run"]:
                 return settled(answer)
             released = self._cluster.release_lease(holder, client, self._clock())
-            return released.chain(lambda is_done: self._finish_release(holder, client, answer, is_done=is_done))
+            return released.map(lambda is_done: self._finish_release(holder, client, answer, is_done=is_done))
 
         return self._cluster.find_releasable(address, self._clock()).chain(release_found)
 
     def _finish_release(
         self, holder: NodeIdentity, client: Client, answer: replies.Released, *, is_done: bool
-    ) -> Deferred[replies.Released]:
+    ) -> replies.Released:
         if not is_done:
             raise RequestError(
                 f"{node_text(self._node.inspect, holder)} did not confirm; release the lease there", "conflict"
             )
         lease_query = self._cluster.lease_query if client.address < FIRST_SLOT else self._cluster.lease_query6
         lease_query.forget(client.address)  # the cached list of all leases would still show the lease
-        return settled(answer)
+        return answer
 
 
 def _subject(device: bytes, subnet: edits.Network | None) -> str:

@@ -32,7 +32,6 @@ from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
 from ...settings.addresses import read_ipv4
 from ..cluster.dispatcher import ClusterDispatcher
-from ..cluster.mesh_nodes import MeshNodes
 from ..health.status import Health
 from ..health.subnets import subnet_rows
 from ..host_names import HostNames
@@ -189,16 +188,8 @@ class Api:
     def _config(self) -> ConfigCommands:
         from .config_commands import ConfigCommands
 
-        manager = self.host.shared_config
-        confirmations = self.cluster.confirmations
-        return ConfigCommands(
-            self._node,
-            manager,
-            confirmations,
-            (self.clients, self._clients6),
-            self._clock,
-            self.cluster.evidence,
-        )
+        clients = (self.clients, self._clients6)
+        return ConfigCommands(self._node, self.host.shared_config, self.cluster, clients, self._clock)
 
     @cached_property
     def _client_commands(self) -> ClientCommands:
@@ -369,7 +360,7 @@ class Api:
         now = self._clock()
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
         reservation = self._hosts.explain(chaddr, self._node.inspect.record_of(chaddr), self.host_names().finder, now)
-        explained = explain_client(self._node, self._pool, chaddr, now, row, reservation)
+        explained = explain_client(self._node, chaddr, now, row, reservation)
         if self._has_ipv6:
             explained = self._explainer6.with_device(explained, chaddr)
         lease = known_lease(self._node.inspect, chaddr)
@@ -387,7 +378,7 @@ class Api:
 
         now = self._clock()
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
-        explained = explain_address(self._node, self._pool, address, now, row)
+        explained = explain_address(self._node, address, now, row)
         lease = self._node.inspect.record(address) if address < FIRST_SLOT else None  # a higher one would be a slot
         if lease is not None and lease.state in ("leased", "offered"):
             explained["because"] += describe_request(self._node, lease.chaddr)
@@ -490,9 +481,8 @@ class Api:
         return declare_peer_down(self._node, self._feed(arguments), arguments, self.cluster.evidence, self._clock())
 
     def _retire(self, arguments: Arguments) -> replies.Retired:
-        now = self._clock()
-        mesh = MeshNodes(self._node, self._node.inspect.peers(now), self.cluster, now)
-        return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, now, mesh.missing)
+        missing = self.health.mesh().missing
+        return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, self._clock(), missing)
 
     def _drain(self, arguments: Arguments) -> replies.Draining:
         """Begin to stop. ``takers`` counts the peers that run ddhcp, and so could take this node's leases over."""

@@ -134,8 +134,9 @@ _UNSERVED = (
 _BOOT_VENDORS = ("PXEClient", "HTTPClient")  # how the vendor classes of firmware begin (RFC 4578, UEFI)
 
 
-def explain_address(node: Node, pool: Pool, address: Address, now: float, row: LeaseRow) -> replies.LocalExplanation:
+def explain_address(node: Node, address: Address, now: float, row: LeaseRow) -> replies.LocalExplanation:
     """Describe an address: its block, its lease and recent request outcomes for it."""
+    pool = node.subnets.pool
     if address not in pool:
         decisions = decisions_for_address(node, address, None) if address < FIRST_SLOT else []
         return {
@@ -147,9 +148,8 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
             "decisions": [_decision_row(*each, now) for each in decisions],
             "because": [f"{outside_text(node, address)}: no server leases it, and a request for it is refused."],
         }
-    index = pool.index_of(address)
     inspect = node.inspect
-    block = inspect.block(index, now)
+    block = inspect.block(pool.index_of(address), now)
     lease = inspect.lease(address)
     is_excluded = inspect.is_reserved(address)  # such as a router's address; this is not about host reservations
     known = _known(inspect, lease, inspect.record(address))
@@ -217,7 +217,7 @@ def availability(inspect: Inspection, address: Address, now: float) -> str:
 
 
 def explain_client(
-    node: Node, pool: Pool, chaddr: bytes, now: float, row: LeaseRow, reservation: list[str]
+    node: Node, chaddr: bytes, now: float, row: LeaseRow, reservation: list[str]
 ) -> replies.LocalExplanation:
     """Describe a client: what it gets and why, its lease, and recent request outcomes.
 
@@ -231,22 +231,21 @@ def explain_client(
     block = inspect.block_at(lease.address, now) if lease is not None else None
     known = known_lease(inspect, chaddr)
     denial = _denial(node, chaddr, known)
-    if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
+    former = _former_leases(node, known)
+    has_address = known is not None and (known.state in ("leased", "offered") or inspect.is_kept(known.address))
+    prospect = [] if denial or has_address else _prospect(node, chaddr, now)
+    if_nowhere = list(prospect)  # reasons that apply only if no peer has a lease for the client either
     last += describe_request(node, chaddr)
     if known is not None:
-        about_leases = [_describe_ipv4_lease(node, each, now) for each in (known, *_former_leases(node, known))]
-        has_address = known.state in ("leased", "offered") or inspect.is_kept(known.address)
-        prospect = [] if denial or has_address else _prospect(node, chaddr, now)
-        if_nowhere += prospect
+        about_leases = [_describe_ipv4_lease(node, each, now) for each in (known, *former)]
         because = [*prospect, *reservation, *about_leases, *last, *_describe_subnet(node, known.address, now)]
     else:
-        prospect = [] if denial else _prospect(node, chaddr, now)
         unknown = [f"This server has no lease of {mac_text(chaddr)}."]
         if decision is None:
             unknown.append(
                 "No recent message from this client: it is on another network, or its packets do not arrive here."
             )
-        if_nowhere += prospect + unknown
+        if_nowhere += unknown
         # What became of a message in vain says more than a prediction does, unless a denial was the cause.
         is_in_vain = decision and decision.outcome in ("refused", "ignored") and decision.reason not in DENIALS
         because = [*reservation, *last, *prospect] if is_in_vain else [*prospect, *reservation, *last]
@@ -254,12 +253,12 @@ def explain_client(
     explained: replies.LocalExplanation = {
         "mac": mac_text(chaddr),
         "lease": row(lease) if lease is not None else None,
-        "block": block_row(block, pool) if block is not None else None,
+        "block": block_row(block, node.subnets.pool) if block is not None else None,
         "decision": _decision_row(chaddr, decision, now) if decision is not None else None,
         "decisions": [_decision_row(chaddr, each, now) for each in decisions],
         "because": because,
         "if_nowhere": if_nowhere,
-        "former": [dotted(each.address) for each in _former_leases(node, known)],
+        "former": [dotted(each.address) for each in former],
     }
     if reservation:
         explained["reservation"] = " ".join(reservation)

@@ -91,5 +91,4 @@ class OptionCommands:
 
     def remove_option(self, arguments: Arguments) -> replies.Options:
         """Remove an option on this node, until a restart or an edit of that option."""
-        code = arguments["code"]
-        return self._change_option(e.RemoveOption(code), arguments)
+        return self._change_option(e.RemoveOption(arguments["code"]), arguments)
