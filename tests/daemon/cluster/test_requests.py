@@ -42,7 +42,7 @@ def test_a_request_is_repeated_with_its_number_until_the_peer_counts_as_silent()
     while not ended:
         requests.run(requests.deadline())
     assert numbers == numbers[:1] * len(TIMEOUTS_S)
-    assert ended == [({}, {b"a"})]
+    assert ended == [{}]
 
 
 def test_concurrent_polls_are_limited() -> None:

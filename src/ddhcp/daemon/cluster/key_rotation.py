@@ -95,8 +95,7 @@ class KeyRotation:
 
     def ask(self, peers: Sequence[NodeIdentity], step: KeyStep, now: float) -> Deferred[dict[NodeIdentity, KeyReply]]:
         """Have peers take a step. The result lacks those that did not answer."""
-        poll = self.requests.poll(peers, lambda peer, n: self._send(peer, KeyRequest(n, self.key_id, step)), now)
-        return poll.map(lambda replies_and_silent: replies_and_silent[0])
+        return self.requests.poll(peers, lambda peer, n: self._send(peer, KeyRequest(n, self.key_id, step)), now)
 
     def handle_request(self, source: NodeIdentity, request: KeyRequest) -> None:
         """Take a step at a peer's request, if this server's key file has that peer's key and no other."""

@@ -151,10 +151,10 @@ class Requests(Generic[R]):
 
     def poll(
         self, peers: Sequence[Address], send: Callable[[Address, int], None], now: float
-    ) -> Deferred[tuple[dict[Address, R], set[Address]]]:
+    ) -> Deferred[dict[Address, R]]:
         """Get one reply from each peer. ``send(peer, number)`` sends the request.
 
-        The result is the replies, and the peers that sent none. Raises ValueError if too many polls are in progress.
+        The result lacks the peers that sent none. Raises ValueError if too many polls are in progress.
         """
         replies: dict[Address, R] = {}
 
@@ -162,8 +162,8 @@ class Requests(Generic[R]):
             replies[peer] = reply
             return END
 
-        silent = self.fetch_all(peers, lambda peer, number, cursor: send(peer, number), accept, now)
-        return silent.map(lambda silent_peers: (replies, silent_peers))
+        fetched = self.fetch_all(peers, lambda peer, number, cursor: send(peer, number), accept, now)
+        return fetched.map(lambda silent: replies)
 
     def fetch_all(
         self,
