@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
+from prometheus_client.exposition import CONTENT_TYPE_LATEST
 from starlette.applications import Starlette
 from starlette.convertors import StringConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
@@ -92,7 +93,7 @@ async def _static_file(path: str, request: Request) -> Response:
 
 async def _metrics(queries: Queries, render: RenderMetrics, request: Request) -> Response:
     status: metrics.Measured = {**await queries.status(), **await queries.subnets()}
-    return Response(render(status), media_type=metrics.CONTENT_TYPE)
+    return Response(render(status), media_type=CONTENT_TYPE_LATEST)
 
 
 async def _liveness(queries: Queries, request: Request) -> Response:

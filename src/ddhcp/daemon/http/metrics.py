@@ -10,9 +10,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import cast
 
-from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
-from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
+from prometheus_client.exposition import generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
@@ -23,8 +22,6 @@ from ..health.findings import FAILING, STATUS_FINDINGS
 from ..health.redundancy import PHASES
 from ..health.subnet_redundancy import UNUSED
 from .metric_catalogue import DHCP6, METRICS, TRAFFIC, MetricType
-
-CONTENT_TYPE = CONTENT_TYPE_LATEST
 
 # Statistics that are not counters; they are exported separately or not at all.
 _GAUGES = frozenset({"dhcp.waiting", "swarm.forwards", "ddhcp.peers"})
@@ -193,6 +190,4 @@ def _values(status: Measured, histograms: Mapping[str, Histogram], requests: Lab
 
 def exposition(status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:
     """Render the node's status in the Prometheus text format. ``requests`` counts HTTP requests by status code."""
-    registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Snapshot(_values(status, histograms, requests)))
-    return generate_latest(registry)
+    return generate_latest(_Snapshot(_values(status, histograms, requests)))

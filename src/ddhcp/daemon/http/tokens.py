@@ -57,4 +57,4 @@ def read_tokens(path: str) -> Tokens:
 
 
 def _is_token(text: str) -> bool:
-    return MIN_TOKEN <= len(text) <= MAX_TOKEN and text.isascii() and text.isprintable() and " " not in text
+    return MIN_TOKEN <= len(text) <= MAX_TOKEN and text.isascii() and text.isprintable()
