@@ -96,11 +96,7 @@ def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.
 
 
 def _link_networks(clients: Sequence[Interface]) -> list[ipaddress.IPv4Network]:
-    return [
-        ipaddress.IPv4Network(address, strict=False)
-        for interface in clients
-        for address in ((interface.ipv4,) if interface.ipv4 is not None else ()) + interface.more_ipv4
-    ]
+    return [ipaddress.IPv4Network(address, strict=False) for interface in clients for address in interface.all_ipv4]
 
 
 def _with_implied_networks(
@@ -141,9 +137,8 @@ def _has_relays(policy: Policy) -> bool:
 
 def _has_subnet(interface: Interface, policy: Policy) -> bool:
     """Return whether a [[subnet]] names the interface or contains one of its IPv4 addresses."""
-    addresses = [address for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
     return any(
-        subnet.interface == interface.name or any(address in subnet.network for address in addresses)
+        subnet.interface == interface.name or any(address in subnet.network for address in interface.ipv4_addresses)
         for subnet in policy.subnets
     )
 

@@ -55,9 +55,8 @@ class KeptDefaults:
             host = replace(host, forwards=kept.forwards, gateway=host.gateway or kept.gateway)
         options = self._options()
         if names_this_server(OPT_DNS, options):
-            addresses = [address for address, _ in (interface.ipv4, *interface.more_ipv4)]
             answered = {*before.answers_at, *host.answers_at}
-            kept = replace(kept, answers_at=tuple(each for each in addresses if each in answered))
+            kept = replace(kept, answers_at=tuple(each for each in interface.ipv4_addresses if each in answered))
         elif OPT_DNS not in options:
             first = before if _has_near_resolver(before, own) else host
             if _has_near_resolver(first, own):

@@ -48,6 +48,7 @@ def level_number(settings: Settings) -> int:
     return logging.getLevelNamesMapping()[settings[schema.LOG_LEVEL].upper()]
 
 
+@dataclass(eq=False, repr=False)
 class Reloader:
     """Computes the change between the active settings and those that ``read()`` returns.
 
@@ -56,27 +57,17 @@ class Reloader:
     warnings that the last result of ``make_config`` has and the active configuration has not.
     """
 
-    def __init__(
-        self,
-        settings: Settings,
-        read: Callable[[], Settings],
-        *,
-        make_config: Callable[[Settings], NodeConfig],
-        make_handler: Callable[[Settings], logging.Handler],
-        require_startable: Callable[[Settings], None] = lambda settings: None,
-        warnings: Callable[[], list[str]] = list,
-    ) -> None:
-        self._settings = settings
-        self._read = read
-        self._make_config = make_config
-        self._make_handler = make_handler
-        self._require_startable = require_startable
-        self._warnings = warnings
+    settings: Settings
+    read: Callable[[], Settings]
+    make_config: Callable[[Settings], NodeConfig]
+    make_handler: Callable[[Settings], logging.Handler]
+    require_startable: Callable[[Settings], None] = lambda settings: None
+    warnings: Callable[[], list[str]] = list
 
     def prepare(self) -> Change:
         """Read and validate the configuration without applying it. Raises StartError."""
-        old = self._settings
-        new = self._read()
+        old = self.settings
+        new = self.read()
         applied = _changed_keys(old, new, reloadable=True)
         applied_tables = _changed_tables(old, new, reloadable=True)
         needs_restart = _changed_keys(old, new, reloadable=False) + _changed_tables(old, new, reloadable=False)
@@ -86,43 +77,36 @@ class Reloader:
         settings.lines = new.lines
         needs_new_handler = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
         if needs_restart:  # otherwise an error would show only at the next start, perhaps after a power cut
-            self._require_startable(new)
+            self.require_startable(new)
         return Change(
             settings=settings,
-            config=self._make_config(settings),
+            config=self.make_config(settings),
             hook=hook_command(settings),
-            handler=self._make_handler(settings) if needs_new_handler else None,
+            handler=self.make_handler(settings) if needs_new_handler else None,
             applied=(*applied, *applied_tables),
             needs_restart=tuple(needs_restart),
-            warnings=self._warnings() if applied or applied_tables else [],
+            warnings=self.warnings() if applied or applied_tables else [],
         )
 
     def accept(self, change: Change) -> None:
         """Record that the configuration ``change`` has been applied."""
-        self._settings = change.settings
+        self.settings = change.settings
 
 
+@dataclass(eq=False, repr=False)
 class ReloadRunner:
     """Reloads the configuration in a thread, so that a large file does not delay clients.
 
     ``background`` runs a function in a thread. ``apply`` is then called in the event loop.
     """
 
-    def __init__(
-        self,
-        reloader: Reloader | None,
-        log: EventLog,
-        service: ServiceManager,
-        background: Callable[[Callable[[], Change]], Deferred[Change]],
-        apply: Callable[[Change], None],
-    ) -> None:
-        self._reloader = reloader
-        self._log = log
-        self._service = service
-        self._background = background
-        self._apply = apply
-        self._is_running = False
-        self._next: Deferred[replies.Reloaded] | None = None  # requested during a running reload
+    reloader: Reloader | None
+    log: EventLog
+    service: ServiceManager
+    background: Callable[[Callable[[], Change]], Deferred[Change]]
+    apply: Callable[[Change], None]
+    _is_running: bool = False
+    _next: Deferred[replies.Reloaded] | None = None  # requested during a running reload
 
     def start(self, dry_run: bool = False) -> Deferred[replies.Reloaded]:
         """Start a configuration reload, whose result lists the applied settings. A ``dry_run`` applies none.
@@ -130,16 +114,16 @@ class ReloadRunner:
         An invalid configuration changes nothing and fails with ValueError. Raises ValueError without a configuration
         file.
         """
-        if self._reloader is None:
+        if self.reloader is None:
             raise ValueError("this daemon was started without a configuration file; restart it to change its options")
         if self._is_running:
             if dry_run:
                 raise ValueError("a reload is in progress; try again in a moment")
             self._next = self._next or Deferred()
             return self._next
-        self._service.reloading()
+        self.service.reloading()
         result: Deferred[replies.Reloaded] = Deferred()
-        prepared = self._background(self._reloader.prepare)
+        prepared = self.background(self.reloader.prepare)
         self._is_running = True
         prepared.then(partial(self._on_prepared, result, dry_run))
         return result
@@ -160,10 +144,10 @@ class ReloadRunner:
         except StartError as error:
             lines = str(error).splitlines()
             if not dry_run:
-                self._log.write(logging.ERROR, "reload-failed", {"because": lines[0], "problems": len(lines)})
+                self.log.write(logging.ERROR, "reload-failed", {"because": lines[0], "problems": len(lines)})
             answer = ValueError("; ".join(lines))
         finally:
-            self._service.ready()
+            self.service.ready()
             result.settle(answer)
             if self._next is not None:
                 following = self._next
@@ -171,11 +155,11 @@ class ReloadRunner:
                 self.start().then(following.settle)
 
     def _put_in_force(self, change: Change) -> None:
-        assert self._reloader is not None
-        self._apply(change)
-        self._reloader.accept(change)
+        assert self.reloader is not None
+        self.apply(change)
+        self.reloader.accept(change)
         fields = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
-        self._log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})
+        self.log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})
 
 
 def _changed_keys(old: Settings, new: Settings, *, reloadable: bool) -> list[str]:

@@ -180,7 +180,11 @@ def _run(
         parts.peers.open_port()
         if daemonizer is not None:
             _warn_of_unusable_client_interfaces(shared.effective.settings, clients)
-        _open_client_sockets(parts, settings, clients)
+        for interface in clients:
+            parts.links.adopt_client(open_at_start(interface))
+        parts.links.open_dhcp6()
+        if settings[schema.ROUTE_PREFIXES]:
+            parts.optional.route_prefixes()
 
         # Serve.
         loop.install_signal_handlers()
@@ -191,14 +195,6 @@ def _run(
     if parts.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
         wait_for_termination()
     return 0 if is_clean_exit else 1
-
-
-def _open_client_sockets(parts: Parts, settings: Settings, clients: list[Interface]) -> None:
-    for interface in clients:
-        parts.links.adopt_client(open_at_start(interface))
-    parts.links.open_dhcp6()
-    if settings[schema.ROUTE_PREFIXES]:
-        parts.optional.route_prefixes()
 
 
 def _warn_of_missing_server_interface(settings: Settings, log: EventLog, *, on_terminal: bool) -> None:
@@ -277,15 +273,11 @@ def _config_builder(settings: Settings, config: NodeConfig, clients_at_start: li
 
     def make_config(new: Settings) -> NodeConfig:
         clients = _clients_with_ipv4(new)
-        if new is settings and _ipv4_of(clients) == _ipv4_of(clients_at_start):
+        if new is settings and [x.all_ipv4 for x in clients] == [x.all_ipv4 for x in clients_at_start]:
             return config
         return _config(new, new[schema.NETWORK_SETTING] or home_at_start or pool_network(new, clients), clients)
 
     return make_config
-
-
-def _ipv4_of(clients: list[Interface]) -> list[object]:
-    return [(each.ipv4, each.more_ipv4) for each in clients]
 
 
 def _reloader(invocation: Invocation, settings: Settings, shared: ConfigManager) -> Reloader | None:
@@ -337,7 +329,6 @@ def _make_parts(
         service=service,
         writer=writer,
         registry=registry,
-        shares_clients=schema.shares_clients(settings),
         config=shared,
         detect_defaults=_default_options(shared, store),
         routed_port=settings[schema.ROUTED_PORT] if settings[schema.KEY_FILE] is not None and registry is None else 0,
@@ -412,14 +403,10 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
     if any(awaits_ipv6_subnet(settings, get_interface(name)) for name in names):
         return
     interface = get_interface(names[0])
-    is_default_name = not settings.is_given(schema.CLIENT_INTERFACES)
-    if is_default_name and interface is None:
-        raise StartError(
-            f"there is no interface {names[0]!r}; set up a server with `ddhcp init`, or name an interface with -c; "
-            f"{_existing_interfaces_hint()}"
-        )
     if interface is None:
-        raise StartError(f"there is no interface {names[0]!r}; {_existing_interfaces_hint()}")
+        is_default_name = not settings.is_given(schema.CLIENT_INTERFACES)
+        remedy = "set up a server with `ddhcp init`, or name an interface with -c; " if is_default_name else ""
+        raise StartError(f"there is no interface {names[0]!r}; {remedy}{_existing_interfaces_hint()}")
     if advice := port_advice(interface):
         raise StartError(advice)
     raise StartError(

@@ -131,7 +131,6 @@ class Parts:
         service: ServiceManager | None = None,
         writer: Writer | None = None,
         registry: RegistryClient | None = None,
-        shares_clients: bool = True,
         detect_defaults: Callable[[Interface], e.Surroundings] | None = None,
         routed_port: int = 0,
     ) -> None:
@@ -192,7 +191,7 @@ class Parts:
         self.registered = RegisteredAddresses(node, store.path, self.recorder.record, tasks.run)
         self.effect_runner.on_rows = self.recorder.on_rows
         self.effect_runner.on_history_loss = self.on_history_loss
-        self.cluster.shares_leases = shares_clients
+        self.cluster.shares_leases = schema.shares_clients(config.effective.local)
         self._addresses = OwnAddresses(lambda: self.links.client_names)
         self.cluster.evidence.addresses = self._addresses.of_machine
         self.cluster.evidence.examine = lambda wanted: tasks.run(

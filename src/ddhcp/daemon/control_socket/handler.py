@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Callable, MutableMapping
+from dataclasses import dataclass
 
 from ...control_protocol.protocol import Command, Request
 from ...core import Node
@@ -18,31 +19,23 @@ from ..runtime.deferred import Deferred
 from . import classic_output
 
 
+@dataclass(eq=False, repr=False)
 class ControlHandler:
     """Handles classic (ddhcpd) control requests, and passes JSON requests to ``api``.
 
     ``counters`` holds the daemon's own counters, for resetting.
     """
 
-    def __init__(
-        self,
-        node: Node,
-        log: EventLog,
-        api: Api,
-        counters: MutableMapping[str, int],
-        *,
-        serves_clients: Callable[[], bool],
-    ) -> None:
-        self._node = node
-        self._log = log
-        self._serves_clients = serves_clients
-        self._api = api
-        self._counters = counters
+    node: Node
+    log: EventLog
+    api: Api
+    counters: MutableMapping[str, int]
+    serves_clients: Callable[[], bool]
 
     def answer(self, request: Request) -> str | Deferred[str]:
         """Return the response text for a control request. Raises ValueError to reject it."""
-        node = self._node
-        host = self._api.host
+        node = self.node
+        host = self.api.host
         match request.command:
             case Command.SHOW_BLOCKS:
                 return classic_output.blocks_text(node.view(), node.block_views(boot_time()))
@@ -56,23 +49,23 @@ class ControlHandler:
                 host.feed_event(e.RemoveOption(request.code))
                 return self._options_text()
             case Command.SET_LOG_LEVEL:
-                self._log.level = log_level(request.level)
-                self._log.write(logging.INFO, "log-level", {"level": logging.getLevelName(self._log.level).lower()})
+                self.log.level = log_level(request.level)
+                self.log.write(logging.INFO, "log-level", {"level": logging.getLevelName(self.log.level).lower()})
                 return ""
             case Command.STATISTICS:
                 return classic_output.statistics_text(host.statistics())
             case Command.STATISTICS_RESET:
                 text = classic_output.statistics_text(host.statistics())
                 host.feed_event(e.ResetStatistics())
-                self._counters.update(dict.fromkeys(self._counters, 0))
+                self.counters.update(dict.fromkeys(self.counters, 0))
                 return text
             case _:  # Command.JSON
-                answer = self._api.answer(request.arguments)
+                answer = self.api.answer(request.arguments)
                 return answer.map(_as_line) if isinstance(answer, Deferred) else _as_line(answer)
 
     def _options_text(self) -> str:
-        serves_no_clients = not self._serves_clients()
-        return classic_output.options_text(self._node.options(), self._node.lease_time_s, disabled=serves_no_clients)
+        serves_no_clients = not self.serves_clients()
+        return classic_output.options_text(self.node.options(), self.node.lease_time_s, disabled=serves_no_clients)
 
 
 def _as_line(answer: Answer) -> str:

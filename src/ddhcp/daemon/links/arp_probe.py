@@ -105,10 +105,9 @@ def own_address_near(interface: Interface, address: int) -> int:
 
     Some hosts answer ARP requests only from their own network.
     """
-    if interface.ipv4 is not None:
-        for own, prefix_len in (interface.ipv4, *interface.more_ipv4):
-            if not (own ^ address) >> (32 - prefix_len):  # the network bits are equal
-                return own
+    for own, prefix_len in interface.all_ipv4:
+        if not (own ^ address) >> (32 - prefix_len):  # the network bits are equal
+            return own
     return 0
 
 

@@ -69,20 +69,17 @@ class _Candidate:
     foreign: list[str] = field(default_factory=list)  # the foreign servers, as of that decision
 
 
+@dataclass(eq=False, repr=False)
 class AutoInterfaces:
     """Implements ``auto-interfaces``. :meth:`follow` is due at :meth:`deadline`, and after a change of the policy."""
 
-    def __init__(
-        self, node: Node, log: EventLog, peers: PeerAddresses,
-        run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]], is_ipv6_only: Callable[[str], bool],
-    ) -> None:  # fmt: skip
-        self._node = node
-        self._log = log
-        self._peers = peers
-        self._run_in_thread = run_in_thread
-        self._is_ipv6_only = is_ipv6_only
-        self._candidates: dict[str, _Candidate] = {}
-        self._is_asking = False
+    node: Node
+    log: EventLog
+    peers: PeerAddresses
+    run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]]
+    is_ipv6_only: Callable[[str], bool]
+    _candidates: dict[str, _Candidate] = field(default_factory=dict)
+    _is_asking: bool = False
 
     def held_back(self) -> dict[str, tuple[str, ...]]:
         """Return the foreign DHCP servers by the interface on which they answer."""
@@ -100,7 +97,7 @@ class AutoInterfaces:
 
         Each comes with whether it gets DHCPv4. DHCPv6 needs no search.
         """
-        policy = self._node.config.policy
+        policy = self.node.config.policy
         before = self._candidates
         self._candidates = {}
         to_serve = {}
@@ -109,7 +106,7 @@ class AutoInterfaces:
         for interface, subnets in _unlisted_interfaces(networks, partial(_subnet6_at, policy), listed, before):
             name = interface.name
             is_clear = False
-            if subnets[4] and not self._is_ipv6_only(name):
+            if subnets[4] and not self.is_ipv6_only(name):
                 candidate = self._candidates[name] = before.get(name) or _Candidate()
                 self._evaluate_answers(name, candidate, [networks[each] for each in subnets[4]], now)
                 is_clear = candidate.is_clear
@@ -128,7 +125,7 @@ class AutoInterfaces:
         # partner set an address aside, so it is sent only while the interface is not clear.
         thorough = Probe.SEARCH | Probe.DISCOVER
         probes = {each.name: Probe.SEARCH if self._candidates[each.name].is_clear else thorough for each in interfaces}
-        self._run_in_thread(lambda: find_dhcp_servers(interfaces, probes.__getitem__)).then(self._on_answers)
+        self.run_in_thread(lambda: find_dhcp_servers(interfaces, probes.__getitem__)).then(self._on_answers)
 
     def _schedule_search(self, candidate: _Candidate, interface: Interface, now: float) -> bool:
         """Set the time of an interface's next search, and return whether one is due now."""
@@ -153,7 +150,7 @@ class AutoInterfaces:
         if isinstance(answers, Exception):
             raise answers
         if any(answers.values()):
-            self._peers.ask_for_addresses(now)
+            self.peers.ask_for_addresses(now)
         for name in answers.keys() & self._candidates.keys():
             candidate = self._candidates[name]
             candidate.answered = answers[name]
@@ -176,26 +173,26 @@ class AutoInterfaces:
         candidate.is_clear = not foreign
         if foreign and foreign != candidate.foreign:
             # A new server may be a peer whose reply was lost, so the peers are asked several times.
-            if candidate.peer_asks < PEER_ASKS and self._peers.ask_for_addresses(now):
+            if candidate.peer_asks < PEER_ASKS and self.peers.ask_for_addresses(now):
                 candidate.peer_asks += 1
                 candidate.evaluate_at = now + PEER_REPLY_S
                 return
             fields = {"interface": name, "servers": ",".join(foreign)}
-            self._log.write(logging.WARNING, "interface-held-back", fields)
+            self.log.write(logging.WARNING, "interface-held-back", fields)
         candidate.foreign = foreign
         candidate.peer_asks = 1
         candidate.evaluate_at = math.inf
 
     def _foreign_among(self, servers: list[IPv4Address]) -> list[str]:
         """Name the servers that are neither this daemon nor a peer."""
-        ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())}
+        ours = {*self.peers.peer_addresses(), *(address.ip for _, address in host_addresses())}
         ours.discard(IPv4Address(THIS_MACHINE))  # that address stands for another program on this machine
         return [_server_name(server) for server in servers if server not in ours]
 
     def _has_leases(self, network: Network) -> bool:
         """Return whether this node has a lease in a network: its own, or its copy of a partner's."""
         for copies in (False, True):
-            first, _ = self._node.inspect.leases(network.prefix, 1, lambda row: row.state == "leased", copies=copies)
+            first, _ = self.node.inspect.leases(network.prefix, 1, lambda row: row.state == "leased", copies=copies)
             if any(lease.address in network for lease in first):
                 return True
         return False

@@ -88,10 +88,6 @@ class ClientSockets:
             self.udp, BATCH, MAX_REPLY_BYTES, _SOCKADDR.size, _SENT_CONTROL_BYTES, self._send_to_hardware_address
         )
 
-    def link(self) -> ClientLink:
-        """Return this interface's name, addresses and MTU as a ``ClientLink``. Requires an IPv4 address."""
-        return client_link(self.interface)
-
     def follow_addresses(self) -> None:
         """Bind a socket to each of the interface's addresses. The caller must first unwatch ``descriptors``.
 
@@ -99,9 +95,8 @@ class ClientSockets:
         does, that program gets the unicasts of relay agents and renewing clients. A socket on the exact address takes
         precedence over both.
         """
-        addresses = [address for address, _ in filter(None, (self.interface.ipv4, *self.interface.more_ipv4))]
         # A borrowed address is only the configured server identifier. The interface does not really have it.
-        wanted = [] if self.interface.is_borrowed else addresses[:MAX_UNICAST_SOCKETS]
+        wanted = [] if self.interface.is_borrowed else self.interface.ipv4_addresses[:MAX_UNICAST_SOCKETS]
         for address in self._unicast.keys() - set(wanted):
             self._unicast.pop(address).close()
         for address in set(wanted) - self._unicast.keys():

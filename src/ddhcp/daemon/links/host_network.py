@@ -76,7 +76,6 @@ SURVEY = _Survey()
 
 def detect_network_defaults(interface: Interface) -> Surroundings:
     """Detect the router and DNS servers that clients on ``interface`` can use."""
-    addresses = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
     forwards = is_forwarding(interface.name)
     gateway = default_gateway(interface.index)
     is_router = forwards and not gateway  # with a gateway on their own link, clients need not go through this host
@@ -84,7 +83,7 @@ def detect_network_defaults(interface: Interface) -> Surroundings:
     return Surroundings(
         forwards=forwards,
         gateway=gateway,
-        answers_at=tuple(address for address in addresses if is_name_server(address)),
+        answers_at=tuple(filter(is_name_server, interface.ipv4_addresses)),
         name_servers=tuple(server for server in name_servers() if _is_usable(server, interface, is_router=is_router)),
         has_uplink=default is not None and default.index != interface.index,
     )

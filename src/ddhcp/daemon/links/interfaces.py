@@ -48,6 +48,16 @@ class Interface:
     is_duplicate: bool = False
     is_port: bool = False  # of a bridge, a bond or another device
 
+    @property
+    def all_ipv4(self) -> tuple[tuple[Address, int], ...]:
+        """``ipv4``, if there is one, and ``more_ipv4``."""
+        return () if self.ipv4 is None else (self.ipv4, *self.more_ipv4)
+
+    @property
+    def ipv4_addresses(self) -> list[Address]:
+        """The addresses of ``all_ipv4``, without their prefix lengths."""
+        return [address for address, _ in self.all_ipv4]
+
 
 def get_interface(name: str) -> Interface | None:
     """Return the current state of interface ``name``, or None if it does not exist. Raises OSError."""

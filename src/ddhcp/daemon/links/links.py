@@ -25,7 +25,7 @@ from ...dhcp.constants import BROADCAST_ADDRESS
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback
 from .arp_probe import ArpProber
-from .client_link import BATCH, ClientSockets, describe_socket_error
+from .client_link import BATCH, ClientSockets, client_link, describe_socket_error
 from .dhcp6_status import Dhcp6Status
 from .host_network import SURVEY
 from .icmp_probe import IcmpProber
@@ -469,7 +469,7 @@ class Links:
 
     def _queue_report(self, sockets: ClientSockets) -> None:
         """If an interface's addresses or default options have changed, queue a report of that for the core."""
-        link = sockets.link()
+        link = client_link(sockets.interface)
         if self._detect_defaults is not None:
             link = replace(link, surroundings=self._detect_defaults(sockets.interface))
         before = self._reported.get(link.name)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import selectors
 from collections.abc import Callable, MutableMapping, Sequence
+from dataclasses import dataclass
 
 from ...core.events import Event
 from .client_link import ClientSockets
@@ -17,21 +18,16 @@ from .interfaces import Interface, interfaces_with_ipv4
 from .stacking import plugged_into
 
 
+@dataclass(eq=False, repr=False)
 class NextNode:
     """Listens on the veth device, and passes its unicasts to ``feed`` as if they had arrived on the bridge."""
 
-    def __init__(
-        self,
-        selector: selectors.BaseSelector,
-        feed: Callable[[Event, float], None],
-        counters: MutableMapping[str, int],
-    ) -> None:
-        self._selector = selector
-        self._feed = feed
-        self._counters = counters
-        self._sockets: ClientSockets | None = None
-        self._bridge = ""
-        self._address = 0
+    selector: selectors.BaseSelector
+    feed: Callable[[Event, float], None]
+    counters: MutableMapping[str, int]
+    _sockets: ClientSockets | None = None
+    _bridge: str = ""
+    _address: int = 0
 
     def follow(self, served: Sequence[Interface]) -> None:
         """Open or close the socket to match the client interfaces that are served. Raises OSError."""
@@ -40,17 +36,15 @@ class NextNode:
             if bridge.is_borrowed and bridge.ipv4 is not None:  # ``ipv4`` is then the server identifier
                 self._bridge = bridge.name
                 self._address = bridge.ipv4[0]
-                device = next(filter(self._has_address, interfaces_with_ipv4(plugged_into(bridge.index))), None)
+                veths = interfaces_with_ipv4(plugged_into(bridge.index))
+                device = next((each for each in veths if self._address in each.ipv4_addresses), None)
         if self._sockets is not None and (device is None or device.index != self._sockets.interface.index):
             self.close()
         if self._sockets is None and device is not None:
             with contextlib.suppress(OSError):  # clients still rebind by broadcast
                 self._sockets = ClientSockets(device)
                 for descriptor in self._sockets.descriptors:
-                    self._selector.register(descriptor, selectors.EVENT_READ, self._receive)
-
-    def _has_address(self, device: Interface) -> bool:
-        return any(address == self._address for address, _ in filter(None, (device.ipv4, *device.more_ipv4)))
+                    self.selector.register(descriptor, selectors.EVENT_READ, self._receive)
 
     def on_deleted(self, indices: set[int] | None) -> None:
         """Close the socket if its device is among the deleted links. None: any link may be."""
@@ -61,17 +55,17 @@ class NextNode:
         try:
             events = self._sockets.receive() if self._sockets is not None else []
         except OSError:
-            self._counters["daemon.receive_errors"] += 1
+            self.counters["daemon.receive_errors"] += 1
             return
         for event in events:
             if event.destination == self._address:  # a broadcast arrives on the bridge as well
                 event.link = self._bridge
-                self._feed(event, now)
+                self.feed(event, now)
 
     def close(self) -> None:
         """Close the socket, if it is open."""
         if self._sockets is not None:
             for descriptor in self._sockets.descriptors:
-                self._selector.unregister(descriptor)
+                self.selector.unregister(descriptor)
             self._sockets.close()
             self._sockets = None

@@ -77,7 +77,6 @@ def ask_servers(
     ``also_to``: MAC addresses that get a copy of each broadcast.
     """
     probe_by_xid = {int.from_bytes(os.urandom(4)): single for single in probe}
-    own_addresses = {address for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))}
     tap = open_tap(
         interface.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=Probe.SEARCH in probe, protocol=_ETH_P_IP
     )
@@ -93,7 +92,7 @@ def ask_servers(
             return
         if direction != socket.PACKET_OUTGOING:
             note_sender(senders, (dotted(datagram.source), dotted(reply.server_identifier or datagram.source)))
-        elif probe_by_xid[reply.xid] is Probe.SEARCH and reply.server_identifier in own_addresses:
+        elif probe_by_xid[reply.xid] is Probe.SEARCH and reply.server_identifier in interface.ipv4_addresses:
             # This machine has answered a message that ddhcp ignores, so another DHCP server runs here.
             note_sender(senders, (THIS_MACHINE, THIS_MACHINE))
 

@@ -56,10 +56,10 @@ class Repeaters:
     def _read(self) -> None:
         for _ in range(MAX_REMEMBERED // _BATCH):
             try:
-                count = len(self._slots.receive(self.socket.fileno()))
+                count = self._slots.read(self.socket.fileno())
             except OSError:  # the interface went down, which netlink reports too
                 return
-            for index, source in enumerate(self._slots.socket_addresses(count, _SOURCE_MAC) if count else []):
+            for index, source in enumerate(self._slots.socket_addresses(count, _SOURCE_MAC)):
                 self._sources[self._slots.datagram(index, _DHCP_AT + _HEAD_SIZE)[_DHCP_AT:]] = source[0]
             if count < _BATCH:
                 return

@@ -82,7 +82,7 @@ def carrier_of(interface: Interface, others: Iterable[Interface]) -> Interface:
     if interface.parent and interface.ipv4 is not None:
         for other in others:
             if other.index == interface.parent and other.ipv4 is not None:
-                networks = [network_of(*address) for address in (other.ipv4, *other.more_ipv4)]
+                networks = [network_of(*address) for address in other.all_ipv4]
                 return other if any(interface.ipv4[0] in network for network in networks) else interface
     return interface
 

@@ -11,7 +11,7 @@ import contextlib
 import os
 import socket
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from ipaddress import IPv4Interface, IPv6Address, ip_address
 from typing import Final
@@ -86,7 +86,7 @@ def _partners_beyond_broadcasts(wanted: Examination) -> dict[str, list[bytes]]:
         sock = _packet_socket(_ETH_P_ARP)
         questions.listen(sock, receive)
         for interface in filter(None, map(get_interface, names)):
-            for address in set(wanted.partners).difference(_addresses(interface)):
+            for address in set(wanted.partners).difference(interface.ipv4_addresses):
                 if sender := own_address_near(interface, address):
                     request = probe_frame(interface.mac, address, sender)
                     questions.add(partial(sock.sendto, request, (interface.name, _ETH_P_ARP)))
@@ -183,7 +183,7 @@ def _ask_neighbours(wanted: Examination, results: Results, questions: Questions)
         sender = own_address_near(interface, address)
         if not sender:
             continue
-        is_this_machine = address in _addresses(interface)
+        is_this_machine = address in interface.ipv4_addresses
         results.routers[name, router] = is_this_machine
         if not is_this_machine:  # a request for one's own address would be an ARP announcement
             ask(interface, address, sender)
@@ -193,20 +193,16 @@ def _ask_neighbours(wanted: Examination, results: Results, questions: Questions)
             ask(interface, address, sender=0)
 
 
-def _unshared_addresses(wanted: Examination) -> Iterator[tuple[Interface, list[int]]]:
+def _unshared_addresses(wanted: Examination) -> Iterator[tuple[Interface, Sequence[int]]]:
     """Yield this machine's interfaces, each with the addresses that no other host may have."""
     names = [link.name for link in wanted.links[:MAX_LINKS] if not link.is_ipv6]
-    clients = [(interface, _addresses(interface)) for interface in filter(None, map(get_interface, names))]
+    clients = [(interface, interface.ipv4_addresses) for interface in filter(None, map(get_interface, names))]
     if wanted.seeks_conflicts:
         yield from clients
     if wanted.server_interface and (server := get_interface(wanted.server_interface)):
-        common = {address for _, addresses in clients for address in addresses}
+        common: set[int] = {address for _, addresses in clients for address in addresses}
         common.update(int(ip_address(router)) for _, router in wanted.routers)
-        yield server, [address for address in _addresses(server) if address not in common]
-
-
-def _addresses(interface: Interface) -> list[int]:
-    return [each[0] for each in (interface.ipv4, *interface.more_ipv4) if each]
+        yield server, [address for address in server.ipv4_addresses if address not in common]
 
 
 def _is_own_mac(mac: bytes) -> bool:
@@ -229,10 +225,10 @@ def _address_among_clients(wanted: Examination) -> IPv4Interface | None:
     name, router_text = wanted.routers[0]
     router = ip_address(router_text)
     clients = get_interface(name)
-    if clients is None or int(router) not in _addresses(clients):
+    if clients is None or int(router) not in clients.ipv4_addresses:
         return None
     own = IPv4Interface(server.ipv4)
-    if router not in own.network or int(own.ip) in _addresses(clients):
+    if router not in own.network or int(own.ip) in clients.ipv4_addresses:
         return None
     return own
 

@@ -48,8 +48,8 @@ class RecentEvents:
     ``instance`` changes on every start, so that readers can detect a reset of the sequence numbers.
     """
 
-    def __init__(self, instance: str | None = None) -> None:
-        self.instance = instance or os.urandom(4).hex()
+    def __init__(self) -> None:
+        self.instance = os.urandom(4).hex()
         self._lock = threading.Lock()
         self._events: deque[BufferedEvent] = deque(maxlen=MAX_EVENTS)
         self.latest = 0  # the number of the latest event

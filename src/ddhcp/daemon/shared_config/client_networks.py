@@ -37,5 +37,5 @@ class ClientNetworks:
         with contextlib.suppress(OSError):
             ready = interfaces_with_ipv4(names)
             if len(ready) == len(names):
-                return {IPv4Interface(address).network for each in ready for address in (each.ipv4, *each.more_ipv4)}
+                return {IPv4Interface(address).network for each in ready for address in each.all_ipv4}
         return None

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv6Address, IPv6Network
+from ipaddress import IPv4Address, IPv6Address
 from typing import Any, Final
 
 from ...dhcp import OPTIONS, option_name
@@ -160,13 +160,6 @@ def reserved_address(key: str, value: str | None) -> IPv4Address | IPv6Address |
 def reserved_macs(key: str, value: str | None) -> set[bytes]:
     """Return the MAC addresses of a shared configuration entry that is a reservation."""
     return set(_host_fields(key, value).get(dhcp.HOST_MAC.name, ()))
-
-
-def reserved(key: str, value: str | None) -> set[IPv4Address | IPv6Address | IPv6Network]:
-    """Return all addresses and prefixes that a shared configuration entry reserves."""
-    fields = _host_fields(key, value)
-    settings = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX)
-    return {fields[setting.name] for setting in settings if fields.get(setting.name)}
 
 
 def is_equivalent(key: str, first: str | None, second: str | None) -> bool:

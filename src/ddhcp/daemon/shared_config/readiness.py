@@ -29,7 +29,7 @@ def awaits_subnet(settings: Settings, policy: Policy, interface: Interface) -> b
     if interface.ipv4 is None:
         return awaits_ipv6_subnet(settings, interface)
     prefix = settings[schema.NETWORK_SETTING]
-    networks = [IPv4Network(each, strict=False) for each in filter(None, (interface.ipv4, *interface.more_ipv4))]
+    networks = [IPv4Network(each, strict=False) for each in interface.all_ipv4]
     configured = [IPv4Network((each.network.prefix, each.network.prefix_len)) for each in policy.subnets]
     configured += [IPv4Network(IPv4Address(each.first)) for each in policy.ranges]
     configured += [prefix] if prefix is not None else []
