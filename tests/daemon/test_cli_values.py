@@ -38,6 +38,11 @@ def test_a_bad_value_is_refused_in_one_line(line: str) -> None:
     assert len(text) < 300
 
 
+def test_a_refusal_quotes_the_value_as_it_was_typed() -> None:
+    with pytest.raises(StartError, match="'x%y:1'"):
+        parse(["--http", "x%y:1"])
+
+
 @pytest.mark.parametrize(("line", "about"), _REFUSED_LATER)
 def test_incompatible_values_prevent_startup(line: str, about: str, capsys: pytest.CaptureFixture[str]) -> None:
     # If the values were accepted, startup would fail on the unusable paths instead.

@@ -130,7 +130,7 @@ def argument_type(kind: ValueType[object]) -> Callable[[str], object]:
         try:
             return item.parse(text)
         except BadValue as error:
-            raise argparse.ArgumentTypeError(str(error).replace("%", "%%")) from None
+            raise argparse.ArgumentTypeError(str(error)) from None
 
     return read
 
