@@ -26,3 +26,19 @@ def test_soon_after_a_heal_each_lease_counts_once(seed):
     mesh.live(120)  # until the islands probe each other
     assert [host.status()["addresses"]["used"] for host in hosts] == [19] * 5
     assert sum(host.status()["leases"]["leased"] for host in hosts) == 19
+
+
+def test_the_heir_of_a_block_announces_it_when_a_stranger_to_its_replicas_claims_it():
+    """Both islands have picked the same free block, so the claimant has no rank in this node's replica set."""
+    mesh = VirtualMesh(5, replace(MESH, lease_time_s=3600))
+    mesh.arrive(0)
+    mesh.live(60)
+    blocks = mesh.nodes[0].own_blocks(mesh.now)
+    mesh.reboot(0, 60)
+    heir, index = next((node, index) for node in mesh.nodes[1:] for index in node.own_blocks(mesh.now) & blocks)
+    parts = heir._components
+    replicas = parts.replica_sets.get(index)
+    stranger = next(peer for peer in parts.peers if peer.address not in replicas.members)
+    due_at = parts.announcer.refresh_at
+    parts.peer_claims.on_member_claim(replicas, stranger, 600, mesh.now)
+    assert parts.announcer.refresh_at < due_at
