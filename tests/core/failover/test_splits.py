@@ -5,8 +5,10 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.bindings.late_ends import KEPT_FOR_S, REGULAR_AFTER_S
-from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet
+from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet, Subnet6
 from ddhcp.dhcp import constants as c
+from support.dhcp6 import NA, SUBNET, Lan6, addresses
+from support.dhcp6 import address as address6
 from support.failover_steps import LEAD_S, either, notice
 from support.virtual_lan import VirtualLan, mac
 from support.watched_lan import WatchedLan
@@ -111,6 +113,36 @@ def test_a_range_that_grows_over_a_former_reservation_in_a_split_spares_its_host
     lan.reconfigure(policy=policy(0x0A0000A7))
     lan.run_for(EXPIRED_S)
     assert len(lan.arrive(40)) == 39
+
+
+@either
+@pytest.mark.parametrize("last", ["104", "11c"])
+@pytest.mark.parametrize(("is_noticed", "restarts"), [(False, False), (True, True)])
+def test_an_ipv6_range_spares_that_host_too(a, b, last, is_noticed, restarts):
+    def subnets(end):
+        return (Subnet6(SUBNET.network, ranges=(addresses("2001:db8:1::100", f"2001:db8:1::{end}"),)),)
+
+    reserved = f"2001:db8:1::{last}"
+    lan = Lan6(policy=Policy(subnets6=subnets("101")), lease_time_s=HOUR_S)
+    host = lan.client(kinds=(NA,), at=b)
+    lan.edit(reservations=(Reservation(duids=(host.duid,), address6=address6(reserved)),))
+    lan.run_for(30)
+    lan.partition()
+    if is_noticed:
+        notice(lan)
+    lan.edit(a, reservations=())
+    notice(lan)
+    assert host.boot() == [reserved]
+    if restarts:
+        lan.start(a)
+        lan.run_for(120)
+    lan.edit(a, subnets6=subnets("11f"))
+    lan.run_for(20)
+    assert [reserved] not in [lan.client(kinds=(NA,), at=a).boot() for _ in range(32)]
+    lan.partition(False)
+    lan.edit(reservations=(), subnets6=subnets("11f"))
+    lan.run_for(EXPIRED_S)
+    assert all(lan.client(kinds=(NA,)).boot() for _ in range(32))
 
 
 @pytest.mark.parametrize("cut", [split, VirtualLan.partition])

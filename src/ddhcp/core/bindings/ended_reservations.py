@@ -51,7 +51,7 @@ class EndedReservations(Component):
             return
         missing = self._missing_partners()
         has_live_partner = not all(peer.is_down for peer in self._peers.partners.values())
-        for address in filter(self._is_served, reserved_at):
+        for address in reserved_at:
             index = self._context.pool.index_of(address)
             lost = self._lost_stores_knowing(reserved_at[address], index, now)
             if missing:
@@ -83,7 +83,7 @@ class EndedReservations(Component):
             return
         for addresses in self._awaiting_partners.values():
             for address, ended_at in addresses.items():
-                if peer.heard_at <= ended_at and self._is_served(address):
+                if peer.heard_at <= ended_at:
                     self._withhold_for_missing(peer, address, now)
 
     def _missing_partners(self) -> list[Peer]:
@@ -146,9 +146,6 @@ class EndedReservations(Component):
                 self._replica_sets.list_loss(replicas, row.node, row.lost_at())
         if self._leases.binding(address) is None:
             self._record_former_host(address, None, now)
-
-    def _is_served(self, address: Address) -> bool:
-        return self._leases.plan.scope_at(address) is not None
 
     def _record_former_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
         """Record an ended binding of the former host, in place of the lease that only a missing partner can know.
