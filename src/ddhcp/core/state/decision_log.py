@@ -83,7 +83,7 @@ class Decisions:
         self.arrivals = Arrivals()
         self.arrivals6 = Arrivals()
         # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
-        self._latest: OrderedDict[bytes, list[Decision]] = OrderedDict()
+        self._latest: OrderedDict[bytes, tuple[Decision, ...]] = OrderedDict()
         self._names: dict[bytes, bytes] = {}  # of clients in _latest that were left without an address
         self._requests: OrderedDict[bytes, HeardRequest] = OrderedDict()
 
@@ -109,12 +109,12 @@ class Decisions:
         decision.length_reason = length_reason
         history = latest.get(chaddr)
         if history is None:
-            latest[chaddr] = [decision]
+            latest[chaddr] = (decision,)
             if len(latest) > MAX_CLIENTS or (len(latest) > FEW_CLIENTS and self._has_oldest_departed(at)):
                 self._evict_oldest()
         else:
             latest.move_to_end(chaddr)
-            _append(history, decision)
+            latest[chaddr] = _appended(history, decision)
         self.selections.note(chaddr, _PHASES.get(message, _OTHER), address, decision.times, at)
 
     def _evict_oldest(self) -> None:
@@ -178,14 +178,11 @@ class Decisions:
         return sorted(entries, key=lambda entry: entry[1].at)[-KEPT_PER_CLIENT:]
 
 
-def _append(history: list[Decision], new: Decision) -> None:
+def _appended(history: tuple[Decision, ...], new: Decision) -> tuple[Decision, ...]:
     """Add a decision to a client's history. A repeat is only counted, so that it displaces no other decision."""
     last = history[-1]
     is_same_request = new.address == last.address and new.message == last.message
     if is_same_request and new.outcome == last.outcome and new.reason == last.reason:
         new.times = last.times + 1
-        history[-1] = new
-    else:
-        history.append(new)
-        if len(history) > KEPT_PER_CLIENT:
-            del history[0]
+        return (*history[:-1], new)
+    return (*history[1 - KEPT_PER_CLIENT :], new)
