@@ -1,7 +1,8 @@
 """Encode OFFER, ACK and NAK messages (RFC 2131 Table 3).
 
-A reply has a *head* (the fixed header, options 53 and 54, and the lease times), then the configured options that the
-client gets, and last the *echoes* of options 61 and 82. If that is too large, options overflow into file and sname.
+A reply has three parts. The *head* is the fixed header, options 53 and 54, and the lease times. The configured options
+follow. Last come the *echoes*: options 61 and 82, copied from the request. Options that do not fit overflow into the
+fields file and sname.
 """
 
 from __future__ import annotations
