@@ -116,6 +116,21 @@ def test_a_range_that_grows_over_a_former_reservation_in_a_split_spares_its_host
 
 
 @either
+def test_a_partner_that_is_last_heard_just_after_an_edit_may_have_missed_it(a, b):
+    address = 0x0A0000A3
+    lan = site(policy=policy(0x0A000082, Reservation((mac(STRANGER),), address=address)))
+    lan.reconfigure([a], policy=policy(0x0A000082))
+    lan.run_for(1)
+    lan.arrive(1, at=b)
+    split(lan)
+    assert lan.boot(STRANGER, at=b)
+    lan.reconfigure([a], policy=policy(0x0A0000A7))
+    lan.run_for(20)
+    assert lan.held[STRANGER] == address
+    assert address not in {lan.held[each] for each in lan.arrive(40, at=a)}
+
+
+@either
 @pytest.mark.parametrize("last", ["104", "11c"])
 @pytest.mark.parametrize(("is_noticed", "restarts"), [(False, False), (True, True)])
 def test_an_ipv6_range_spares_that_host_too(a, b, last, is_noticed, restarts):

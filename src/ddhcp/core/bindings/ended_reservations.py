@@ -13,7 +13,7 @@ What happens at the edit depends on the partners:
 * One is unreachable: the record is written at once, as above.
 * One is down or has lost its store, and its leases may still run: only the former host's lease is written.
 * All seem reachable: the address is noted. It gets the former host's lease at the first review of its block in which
-  it is dynamic, unless every partner has been heard by then.
+  it is dynamic, unless every partner knows of the edit by then.
 """
 
 from __future__ import annotations
@@ -63,14 +63,10 @@ class EndedReservations(Component):
                 self._replica_sets.to_review[index] = None
 
     def review(self, index: BlockIndex, now: float) -> None:
-        """Once a block is stored, withhold its formerly reserved addresses if a partner may have missed the edit.
-
-        The partner must have been heard since the edit, as it counts as reachable for some seconds after a failure.
-        """
+        """Once a block is stored, withhold its formerly reserved addresses if a partner may have missed the edit."""
         for address, ended_at in self._awaiting_partners.pop(index, {}).items():
             partners = self._peers.partners.values()
-            is_unheard = any(peer.heard_at <= ended_at and not peer.is_down for peer in partners)
-            if not is_unheard:
+            if all(peer.knows_edits_until >= ended_at or peer.is_down for peer in partners):
                 continue
             if not self._leases.plan.is_dynamic(address):
                 self._awaiting_partners.setdefault(index, {})[address] = ended_at
@@ -83,7 +79,7 @@ class EndedReservations(Component):
             return
         for addresses in self._awaiting_partners.values():
             for address, ended_at in addresses.items():
-                if peer.heard_at <= ended_at:
+                if peer.knows_edits_until < ended_at:
                     self._withhold_for_missing(peer, address, now)
 
     def _missing_partners(self) -> list[Peer]:

@@ -82,6 +82,10 @@ class Selections:
         if phase is _DISCOVERING:
             selection.discovered_at = now
 
+    def note_answer(self, chaddr: bytes, phase: Phase) -> None:
+        """Add how the REQUEST which was just recorded was answered."""
+        self.of(chaddr).phase = phase
+
     def note_other_server(self, chaddr: bytes) -> None:
         """Add that the REQUEST which was just recorded selects another server."""
         selection = self._by_client[chaddr]

@@ -190,7 +190,7 @@ class RequestHandler(Component):
         has_missed_nak = self._has_missed_nak(exchange)
         self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", reserved)
         if has_missed_nak:  # asking the owner is only a step towards an answer
-            self._selections.of(exchange.chaddr).phase = Phase.TOLD_TO_MOVE
+            self._selections.note_answer(exchange.chaddr, Phase.TOLD_TO_MOVE)
         return True
 
     def _ask_owner_of_reserved(self, exchange: Exchange, address: Address, now: float) -> bool:
@@ -218,7 +218,7 @@ class RequestHandler(Component):
         is_moved = is_unlimited or self._move_rate.allows(exchange.device, now)
         if is_moved:
             self._replies.nak(exchange, "another-reserved", address, now)
-            self._selections.of(exchange.chaddr).phase = Phase.TOLD_TO_MOVE
+            self._selections.note_answer(exchange.chaddr, Phase.TOLD_TO_MOVE)
         return is_moved
 
     def _has_missed_nak(self, exchange: Exchange) -> bool:
@@ -282,7 +282,7 @@ class RequestHandler(Component):
         """
         if refusal is Refusal.PARTNER_DIFFERS:
             exchange.on_ignored(refusal.value, address, now)
-            self._selections.of(exchange.chaddr).phase = Phase.LEFT_TO_PARTNER
+            self._selections.note_answer(exchange.chaddr, Phase.LEFT_TO_PARTNER)
             return
         # A RENEWING client has addressed this very server. Any other client may have its lease from another server.
         is_authoritative_here = self._context.config.policy.authoritative and (
