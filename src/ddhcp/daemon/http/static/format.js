@@ -14,7 +14,6 @@ export const plain = (value) =>
 
 export const count = (value) => (Number.isFinite(value) ? value.toLocaleString("en") : "–");
 export const plural = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
-export const round = (value) => value.toFixed(value >= 100 || Number.isInteger(value) ? 0 : 1);
 export const nodeName = (node) => plain(node.name || node.address);
 export const serverState = (state) => (OUT_OF_CONTACT.includes(state) ? "missing" : plain(state));
 export const ipv4Number = (text) => text.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);

@@ -102,7 +102,6 @@ export function Usage({ of, name }) {
     </div>`;
 }
 
-// A modal dialog that is open for as long as it is rendered. Without `onClose`, the user cannot close it.
 // A change may remove the button that led to it, also a moment later. The heading then gets the focus.
 function returnFocus(opener) {
   const toHeading = () => document.querySelector("h1")?.focus({ preventScroll: true });
@@ -116,6 +115,7 @@ function returnFocus(opener) {
   return opener.focus();
 }
 
+// A modal dialog that is open for as long as it is rendered. Without `onClose`, the user cannot close it.
 export function Dialog({ title, onClose, children, ...attributes }) {
   const dialog = useRef();
   useLayoutEffect(() => {

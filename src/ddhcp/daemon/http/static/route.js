@@ -2,7 +2,7 @@
 
 import { shared } from "./view.js";
 
-function decode(text) {
+export function decode(text) {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -1,5 +1,6 @@
 // The user's API token and name, which the browser keeps until they sign out.
 
+import { decode } from "./route.js";
 import { shared, stored } from "./view.js";
 
 const TOKEN_KEY = `ddhcp-token ${location.pathname}`; // a reverse proxy may serve several nodes from one origin
@@ -22,11 +23,7 @@ function fromAddress() {
   const [, linked] = location.hash.match(/^#token=([!-~]+)$/) ?? [];
   const text = linked ?? new URL(document.URL).password;
   if (linked) history.replaceState(null, "", document.URL.split("#")[0]);
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return decode(text);
 }
 
 export function keepToken(token, caller) {

@@ -1,9 +1,9 @@
 // Small line charts of the last hour.
 
-import { count, round } from "./format.js";
+import { count } from "./format.js";
 import { html } from "./view.js";
 
-export const figureText = (value) => count(Number(round(value)));
+export const figureText = (value) => count(Number(value.toFixed(value >= 100 ? 0 : 1)));
 
 // Each point is [time, value]; a null value is a gap.
 export function Sparkline({ points, label }) {
