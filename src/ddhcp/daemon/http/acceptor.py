@@ -19,12 +19,14 @@ from typing import TYPE_CHECKING
 from ...console.errors import StartError
 from ...settings.listen_address import ListenAddress
 from ..process.memory import GARBAGE
-from .connection_limits import ConnectionLimits, Evictable
+from .connection_limits import ConnectionLimits
 from .listeners import Listener, TcpListener, UnixListener, devices
 from .watched_files import Watched
 
 if TYPE_CHECKING:
     from ssl import SSLContext
+
+    from .connection import Connection
 
 ACCEPT_BATCH = 32
 ACCEPT_PAUSE_S = 0.02  # after a full batch, so that a connection flood leaves CPU time for DHCP
@@ -32,8 +34,6 @@ EXHAUSTED_PAUSE_S = 1.0  # after running out of descriptors or memory
 REBIND_INTERVAL_S = 5.0
 TLS_TIMEOUT_S = 5.0  # for the handshake, and for the shutdown
 TLS_BUFFER_BYTES = 32 << 10  # about two records; asyncio's default is 256 KiB for each connection
-
-ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]  # takes the callback for a closed connection
 
 
 class Acceptor:
@@ -65,7 +65,7 @@ class Acceptor:
         host, port = self._listeners[0].socket.getsockname()[:2]
         return host, port
 
-    def start(self, factory: ProtocolFactory, report: Callable[[Exception], None]) -> None:
+    def start(self, factory: Callable[..., Connection], report: Callable[[Exception], None]) -> None:
         """Start accepting HTTP connections in the running loop.
 
         ``factory(on_close)`` creates a protocol; ``report`` logs errors.
@@ -125,7 +125,7 @@ class Acceptor:
         self._tasks.add(task)
         task.add_done_callback(partial(self._on_connected, protocol))
 
-    def _on_connected(self, protocol: Evictable, task: asyncio.Task[object]) -> None:
+    def _on_connected(self, protocol: Connection, task: asyncio.Task[object]) -> None:
         self._tasks.discard(task)
         if task.cancelled() or task.exception() is not None:
             self._limits.remove(protocol)
@@ -136,7 +136,7 @@ class Acceptor:
         for listener in self._listeners:
             # While the interface or its address is missing this fails, and may leave the socket closed until a retry.
             with contextlib.suppress(OSError):
-                if listener.needs_rebind():
+                if isinstance(listener, TcpListener) and listener.needs_rebind():
                     self._unwatch(listener)
                     listener.socket.close()
                     listener.open()

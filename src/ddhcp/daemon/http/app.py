@@ -23,7 +23,7 @@ from . import metrics
 from .endpoint import Endpoint
 from .event_stream import EventStreams
 from .kea import endpoint as kea
-from .middleware import TooLarge, error_response
+from .middleware import error_response
 from .openapi import description
 from .queries import Queries, Unavailable
 from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
@@ -58,30 +58,20 @@ def make_app(
         Route(PREFIX + EVENT_STREAM, streams.handle),
         *(Route(PREFIX + each.pattern, partial(_dispatch, queries, each), methods=[each.method]) for each in ENDPOINTS),
     ]
-    handled = (
-        ValueError,
-        Busy,
-        OverBudget,
-        Unavailable,
-        TooLarge,
-        TimeoutError,
-        ClientDisconnect,
-        HTTPException,
-        Exception,
-    )
+    handled = (ValueError, Busy, OverBudget, Unavailable, TimeoutError, ClientDisconnect, HTTPException, Exception)
     return Starlette(routes=routes, exception_handlers=dict.fromkeys(handled, partial(_on_error, report)))
 
 
 async def _dispatch(queries: Queries, endpoint: Endpoint, request: Request) -> Response:
     """Answer a request of the JSON API, by the endpoint's control command or by its own handler function."""
     body = await request.body() if endpoint.is_change else b""
-    parsed = endpoint.parse(request.path_params, request.query_params.multi_items(), body)
+    arguments, receipt = endpoint.parse(request.path_params, request.query_params.multi_items(), body)
     if isinstance(endpoint.handler, str):
         run = queries.change if endpoint.is_change else queries.command
-        answer: Any = await run(Command(endpoint.handler), **parsed.arguments)
+        answer: Any = await run(Command(endpoint.handler), **arguments)
     else:
-        answer = await endpoint.handler(queries, **parsed.arguments)
-    return answer if isinstance(answer, Response) else _json(answer | parsed.receipt)
+        answer = await endpoint.handler(queries, **arguments)
+    return answer if isinstance(answer, Response) else _json(answer | receipt)
 
 
 async def _static_file(path: str, request: Request) -> Response:
@@ -143,14 +133,12 @@ async def _on_error(report: Callable[[Exception], None], request: Request, error
             return error_response(_STATUS_CODES[kind], kind, str(error))
         case Busy() | OverBudget() | Unavailable():
             return error_response(503, "busy", str(error), {"retry-after": "1"})
-        case TooLarge():
-            return error_response(413, "too-large", str(error))
         case TimeoutError():
             return error_response(408, "too-slow", "timed out reading the request body")
         case ClientDisconnect():
             return error_response(400, "bad-request", "the request body is incomplete")
         case HTTPException():
-            kind = {404: "not-found", 405: "method-not-allowed"}.get(error.status_code, "bad-request")
+            kind = {404: "not-found", 405: "method-not-allowed", 413: "too-large"}.get(error.status_code, "bad-request")
             return error_response(error.status_code, kind, error.detail, dict(error.headers or {}))
         case _:
             report(error)

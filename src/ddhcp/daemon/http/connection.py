@@ -11,27 +11,23 @@ from typing import Any
 
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from .connection_limits import Evictable
-
 CHECK_EVERY_S = 1.0
 HEADER_TIMEOUT_S = 5.0  # from connecting, or from the previous response, to complete request headers
 SEND_TIMEOUT_S = 30.0  # for a client that stops reading
 _NO_LINGER = struct.pack("ii", 1, 0)  # struct linger: enabled with zero timeout (socket(7))
 
 
-class Connection(H11Protocol, Evictable):
+class Connection(H11Protocol):
     """uvicorn's protocol with header and send timeouts, eviction, and counting of malformed requests."""
 
+    abort_handshake: Callable[[], None] | None = None  # a TLS connection has no transport until its handshake ends
+
     def __init__(
-        self,
-        config: Any,
-        server_state: Any,
-        count_malformed: Callable[[], None],
-        on_close: Callable[[Evictable], None],
+        self, config: Any, server_state: Any, count: Callable[[int], None], on_close: Callable[[Connection], None]
     ) -> None:
         super().__init__(config, server_state, {})
         self._on_close = on_close
-        self._count_malformed = count_malformed
+        self._count = count
         self._waiting_since = self.loop.time()
         self._stuck_since: float | None = None  # when the send buffer became full
         self._timer: asyncio.TimerHandle | None = None
@@ -41,7 +37,7 @@ class Connection(H11Protocol, Evictable):
         super().handle_events()
 
     def send_400_response(self, msg: str) -> None:
-        self._count_malformed()
+        self._count(400)
         super().send_400_response(msg)
 
     def connection_made(self, transport: Any) -> None:
@@ -65,6 +61,7 @@ class Connection(H11Protocol, Evictable):
         return self.cycle is None or self.cycle.response_complete
 
     def close_if_idle(self) -> bool:
+        """Close the connection unless a request is in progress. Return whether it was closed."""
         if self.transport is None and self.abort_handshake is not None:  # still in the TLS handshake
             self.abort_handshake()
             return True

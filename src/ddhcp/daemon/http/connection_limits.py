@@ -2,29 +2,21 @@
 
 from __future__ import annotations
 
-import asyncio
 import ipaddress
-from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from .connection import Connection
 
 MAX_CONNECTIONS = 64
 MAX_PER_HOST = 32  # keeps one remote host from locking out the others
-
-
-class Evictable(asyncio.BaseProtocol):
-    """An HTTP connection that can be closed to make room for a new one."""
-
-    abort_handshake: Callable[[], None] | None = None  # a TLS connection has no transport until its handshake ends
-
-    def close_if_idle(self) -> bool:
-        """Close the HTTP connection unless a request is in progress. Return whether it was closed."""
-        raise NotImplementedError
 
 
 class ConnectionLimits:
     """The open HTTP connections, oldest first, each with its source address ("" on a UNIX socket)."""
 
     def __init__(self) -> None:
-        self._hosts: dict[Evictable, str] = {}
+        self._hosts: dict[Connection, str] = {}
 
     def make_room(self, host: str) -> bool:
         """Return whether ``host`` may connect, evicting the oldest idle HTTP connection if a limit is reached."""
@@ -34,17 +26,17 @@ class ConnectionLimits:
                 return self._evict(from_host)
         return len(self._hosts) < MAX_CONNECTIONS or self._evict(list(self._hosts))
 
-    def _evict(self, candidates: list[Evictable]) -> bool:
+    def _evict(self, candidates: list[Connection]) -> bool:
         for connection in candidates:
             if connection.close_if_idle():
                 self.remove(connection)
                 return True
         return False
 
-    def add(self, connection: Evictable, host: str) -> None:
+    def add(self, connection: Connection, host: str) -> None:
         """Count a new HTTP connection towards the connection limits."""
         self._hosts[connection] = host
 
-    def remove(self, connection: Evictable) -> None:
+    def remove(self, connection: Connection) -> None:
         """Stop counting an HTTP connection towards the connection limits."""
         self._hosts.pop(connection, None)

@@ -16,6 +16,7 @@ from ...control_protocol.commands import reply_types
 from ...control_protocol.json_schema import JSON, Schema, array, boolean, media_type, record, string, with_optional
 from ..api import declarations
 from ..api.arguments import RequestError, bool_argument
+from .queries import Object
 from .responses import response_of
 
 MAX_DIGITS = 16  # enough for 2**53, the largest exact integer in JSON
@@ -30,14 +31,6 @@ _RECEIPT = {
     DRY_RUN: boolean("Whether nothing was changed, as the request has asked"),
     "ignored_fields": array(string(), "Parameters and keys of the request that this operation does not know"),
 }
-
-
-@dataclass(frozen=True, slots=True)
-class Parsed:
-    """A request as its handler's keyword arguments, and the keys that its response gets besides the handler's."""
-
-    arguments: dict[str, Any]
-    receipt: dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,23 +80,23 @@ class Endpoint:
         """The ``response``, with the keys that every change has."""
         return _with_receipt(self.response) if self.is_change else self.response
 
-    def parse(self, path: Mapping[str, str], query: Iterable[tuple[str, str]], body: bytes) -> Parsed:
-        """Parse an HTTP request. Raises :class:`RequestError`."""
+    def parse(self, path: Mapping[str, str], query: Iterable[tuple[str, str]], body: bytes) -> tuple[Object, Object]:
+        """Return the handler's arguments, and the keys to add to its response. Raises :class:`RequestError`."""
         given, ignored = self._query(query)
         arguments = {
             name: _parse(name, path.get(name, given.get(name)), schema) for name, schema in self.all_parameters.items()
         }
         if not self.is_change:
-            return Parsed(arguments, {})
+            return arguments, {}
         if self.body is not None and media_type(self.body) != JSON:
-            fields: dict[str, Any] = {"data": body}
+            fields: Object = {"data": body}
         else:
             fields, unknown = self._fields(body)
             ignored += unknown
         dry_run = bool_argument(fields, DRY_RUN) or arguments[DRY_RUN]
         escaped = [ascii(name[:MAX_QUOTED])[1:-1] for name in dict.fromkeys(ignored)]  # [1:-1] drops the quotes
         receipt = {DRY_RUN: dry_run, "ignored_fields": escaped[:MAX_IGNORED]}
-        return Parsed(arguments | fields | {DRY_RUN: dry_run}, receipt)
+        return arguments | fields | {DRY_RUN: dry_run}, receipt
 
     @property
     def _is_strict(self) -> bool:
@@ -128,7 +121,7 @@ class Endpoint:
                 raise RequestError(f"unknown parameter {name[:MAX_QUOTED]!r}; supported: {', '.join(known) or 'none'}")
         return given, ignored
 
-    def _fields(self, data: bytes) -> tuple[dict[str, Any], list[str]]:
+    def _fields(self, data: bytes) -> tuple[Object, list[str]]:
         """Return the known keys of a JSON body, and the names of the others."""
         known = list(self.whole_body["properties"]) if self.whole_body else [DRY_RUN]
         try:

@@ -26,14 +26,6 @@ class Listener:
         """Whether the HTTP listening socket has a file descriptor."""
         return self.socket.fileno() >= 0
 
-    def open(self) -> None:
-        """Create the HTTP listening socket and bind it. Raises OSError."""
-        raise NotImplementedError
-
-    def needs_rebind(self) -> bool:
-        """Return whether the HTTP listening socket must be reopened. Raises OSError while its interface is missing."""
-        return False
-
     def close(self) -> None:
         """Close the HTTP listening socket."""
         self.socket.close()
@@ -50,6 +42,7 @@ class TcpListener(Listener):
         self.open()
 
     def open(self) -> None:
+        """Create the socket and bind it. Raises OSError."""
         scope = getattr(self._address, "scope_id", None)  # the interface in an IPv6 address such as fe80::1%eth0
         sockaddr = (str(self._address), self._port) + ((0, socket.if_nametoindex(scope)) if scope else ())
         family = socket.AF_INET6 if self._address.version == 6 else socket.AF_INET
@@ -70,7 +63,7 @@ class TcpListener(Listener):
         self._port = self.socket.getsockname()[1]
 
     def needs_rebind(self) -> bool:
-        """Detect a recreated interface: SO_BINDTODEVICE binds to the index, not the name."""
+        """Detect a recreated interface: SO_BINDTODEVICE binds to the index. Raises OSError while it is missing."""
         return self._device is not None and not (self.is_open and socket.if_nametoindex(self._device) == self._index)
 
 
@@ -79,9 +72,6 @@ class UnixListener(Listener):
 
     def __init__(self, path: str) -> None:
         self._path = Path(path)
-        self.open()
-
-    def open(self) -> None:
         make_directory(self._path.parent, 0o700)
         self._remove_stale()
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import html
 import ipaddress
-from collections.abc import Container
+from collections.abc import Callable, Container
 from dataclasses import replace
 from urllib.parse import unquote
 
 from starlette.datastructures import Headers
+from starlette.exceptions import HTTPException
 from starlette.responses import HTMLResponse, JSONResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -94,21 +95,19 @@ def _reject_host(headers: Headers) -> Response:
     return error_response(421, "unknown-host", text)
 
 
-class TooLarge(Exception):
-    """Raised while reading a request body that exceeds its limit."""
-
-
 class RequestGuard:
     """ASGI middleware that rejects unauthorised, oversized and slow requests.
 
-    ``names`` are the accepted host names. ``check_host`` is off on a UNIX socket, which browsers cannot reach.
+    ``names`` are the accepted host names; None accepts any. ``count`` gets the status code of each response.
     """
 
-    def __init__(self, app: ASGIApp, *, names: Container[str], check_host: bool, access: Access) -> None:
+    def __init__(
+        self, app: ASGIApp, names: Container[str] | None, access: Access, count: Callable[[int], None]
+    ) -> None:
         self._app = app
         self._names = names
-        self._check_host = check_host
         self._access = access
+        self._count = count
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -118,6 +117,7 @@ class RequestGuard:
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 message["headers"] = [*message["headers"], *HEADERS]
+                self._count(message["status"])
             await send(message)
 
         # Kea's API needs the large limit too: the client netbox-kea-ng sends the whole configuration back for a test.
@@ -140,7 +140,7 @@ class RequestGuard:
             has_whole_body = not message.get("more_body", False)
             received += len(message.get("body", b""))
             if received > max_body:
-                raise TooLarge(f"the request body is limited to {max_body} bytes")
+                raise HTTPException(413, f"the request body is limited to {max_body} bytes")
             return message
 
         await self._app(scope, receive_bounded, send_with_headers)
@@ -149,7 +149,7 @@ class RequestGuard:
         """Set ``CALLER``, and return the response that rejects the request; None if the request may proceed."""
         method = scope["method"]
         path = scope["path"]
-        if self._check_host and not host_is_known(headers.get("host", ""), self._names):
+        if self._names is not None and not host_is_known(headers.get("host", ""), self._names):
             return _reject_host(headers)
         if not _is_length_allowed(headers, max_body):
             return error_response(413, "too-large", f"the request body is limited to {max_body} bytes")

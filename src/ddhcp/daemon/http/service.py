@@ -49,7 +49,7 @@ class HttpServer:
         self._request_queue = request_queue
         self._log = log
         self._histograms = histograms
-        self._names = names
+        self._names = names if listen.path is None else None  # no browser can reach a UNIX socket
         self._access = access
         self._acceptor = Acceptor(listen, access.tls)
         access.report_errors(self._report_ignored_file)
@@ -112,11 +112,10 @@ class HttpServer:
     def _run(self) -> None:
         from .uvicorn_runner import UvicornRunner
 
-        is_tcp = self._listen.path is None  # only then can a browser connect, and be misled by a foreign host name
         try:
             self._server = UvicornRunner(
                 self._acceptor, self._request_queue, self._log.recent, self._histograms, names=self._names,
-                access=self._access, check_host=is_tcp, report=self._report,
+                access=self._access, report=self._report,
             )  # fmt: skip
             if not self._is_closed:  # a close during the imports found no server to stop
                 asyncio.run(self._server.serve())

@@ -11,7 +11,6 @@ from functools import partial
 from typing import Any
 
 import uvicorn
-from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ...primitives.histogram import Histogram
 from ..api.request_queue import RequestQueue
@@ -39,9 +38,8 @@ class UvicornRunner(uvicorn.Server):
         recent: RecentEvents,
         histograms: Mapping[str, Histogram],
         *,
-        names: Container[str],
+        names: Container[str] | None,
         access: Access,
-        check_host: bool,
         report: Callable[[Exception], None],
     ) -> None:
         self._acceptor = acceptor
@@ -51,15 +49,11 @@ class UvicornRunner(uvicorn.Server):
         self._streams = EventStreams(recent, access)
         self._requests = Counter[tuple[str, ...]]()
         render_metrics = partial(exposition, histograms=histograms, requests=self._requests)
-        app = RequestGuard(
-            within_budgets(make_app(self._queries, self._streams, render_metrics, report)),
-            names=names,
-            check_host=check_host,
-            access=access,
-        )
+        app = within_budgets(make_app(self._queries, self._streams, render_metrics, report))
+        guarded = RequestGuard(app, names, access, self._count)
         super().__init__(
             uvicorn.Config(
-                self._counting(app), http="h11", ws="none", lifespan="off", loop="asyncio", server_header=False,
+                guarded, http="h11", ws="none", lifespan="off", loop="asyncio", server_header=False,
                 proxy_headers=False,
                 # Any client could flood uvicorn's log; malformed requests are counted instead.
                 log_config=None, log_level=logging.CRITICAL, access_log=False,
@@ -70,21 +64,8 @@ class UvicornRunner(uvicorn.Server):
         self._is_wake_pending = False
         self._stopping = asyncio.Event()
 
-    def _counting(self, app: ASGIApp) -> ASGIApp:
-        """Wrap an application to count its responses by status code, for the metrics."""
-
-        async def counted(scope: Scope, receive: Receive, send: Send) -> None:
-            async def send_counted(message: Message) -> None:
-                if message["type"] == "http.response.start":
-                    self._requests[str(message["status"]),] += 1
-                await send(message)
-
-            await app(scope, receive, send_counted)
-
-        return counted
-
-    def _count_malformed(self) -> None:
-        self._requests["400",] += 1
+    def _count(self, status: int) -> None:
+        self._requests[str(status),] += 1
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Start the acceptor instead of uvicorn's listeners, which have no connection limit."""
@@ -95,7 +76,7 @@ class UvicornRunner(uvicorn.Server):
         self._recent.on_event = self._on_event
         await self.lifespan.startup()
         self.servers = []
-        self._acceptor.start(partial(Connection, self.config, self.server_state, self._count_malformed), self._report)
+        self._acceptor.start(partial(Connection, self.config, self.server_state, self._count), self._report)
         self.started = True
 
     async def main_loop(self) -> None:

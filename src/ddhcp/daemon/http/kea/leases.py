@@ -31,20 +31,17 @@ _NOT_FOUND: Final = "Lease not found."
 Wanted = Callable[[Object], bool]
 
 
-class Incomplete(RequestError):
-    """Some leases are unknown. This is an error, since API clients would conclude from a list that they have ended."""
-
-
 def _require_complete(nodes: replies.QueriedNodes) -> None:
+    """Raise an error if some leases are unknown, since API clients would conclude from a list that they have ended."""
     if nodes["too_many_clients"]:
-        raise Incomplete("the list of leases is incomplete: the other servers have more than this one collects")
+        raise RequestError("the list of leases is incomplete: the other servers have more than this one collects")
     if nodes["waiting"]:
-        raise Incomplete("the list of leases is incomplete: other servers are still sending theirs; try again")
+        raise RequestError("the list of leases is incomplete: other servers are still sending theirs; try again")
     missing = nodes["missing"]
     # "taken_over" counts the missing peers that are declared down or retired. Their absence is no error.
     if len(missing) + nodes["missing_left_out"] > nodes["taken_over"]:
         names = ", ".join(f"{each['name'] or each['address']} ({each['why']})" for each in missing[:5])
-        raise Incomplete(f"the list of leases is incomplete: it lacks those of {names}; see: ddhcpctl peers")
+        raise RequestError(f"the list of leases is incomplete: it lacks those of {names}; see: ddhcpctl peers")
 
 
 async def _rows(queries: Queries, first: str, about: str | None) -> AsyncIterator[replies.Lease]:
@@ -53,14 +50,14 @@ async def _rows(queries: Queries, first: str, about: str | None) -> AsyncIterato
             yield cast("replies.Lease", row)  # the request does not ask for IPv6
         if page["next"] is None:
             return
-    raise Incomplete("the list of leases is incomplete: it is too long; use lease4-get-page")
+    raise RequestError("the list of leases is incomplete: it is too long; use lease4-get-page")
 
 
 async def _find(
     queries: Queries, wanted: Wanted = lambda lease: True, *, about: str | None = None, first: int = 1,
     last: int = MAX_U32, limit: int = MAX_U32, is_lookup: bool = False,
 ) -> list[Object]:  # fmt: skip
-    """Return the leases from address ``first`` to ``last``, ascending. Raises :class:`Incomplete`.
+    """Return the leases from address ``first`` to ``last``, ascending. Raises :class:`RequestError`.
 
     ``wanted`` decides which leases count. ``about`` only saves time: the daemon then sends just the leases with that
     identifier. ``is_lookup``: the caller wants one lease, so missing peers are no error if a lease is found.
