@@ -19,18 +19,16 @@ _BLOCK = re.compile(
 _SIZE = re.compile(rf"block size/number\s+{_NUMBER}/{_NUMBER}\s*$")
 _NODE_ID = re.compile(r"node id\s+([0-9A-Fa-f]{2,32})\s*$")
 _NETWORK = re.compile(r"\s*network:?\s+([0-9.]{7,15}/[0-9]{1,2})\s*$")
-_IN_USE = re.compile(rf"blocks in use:?\s+{_NUMBER}\s*$")
-_LEFT_OUT = re.compile(rf"blocks left out:?\s+{_NUMBER}\s*$")
-_PARAMETER = re.compile(
-    rf"\s*(tentative timeout|timeout|refresh factor|spare leases needed|spare leases)\s+{_NUMBER}\s*$"
-)
 _PARAMETER_KEYS = {
     "tentative timeout": "tentative_timeout_s",
     "timeout": "timeout_s",
     "refresh factor": "refresh_factor",
     "spare leases needed": "spare_leases",
     "spare leases": "spare_leases",
+    "blocks in use": "blocks_in_use",
+    "blocks left out": "blocks_left_out",
 }
+_PARAMETER = re.compile(rf"\s*({'|'.join(_PARAMETER_KEYS)}):?\s+{_NUMBER}\s*$")
 _LEASE_TIME = re.compile(rf"DHCP Lease Time:?\s+{_NUMBER}\s*$", re.IGNORECASE)
 _DISABLED = re.compile(r"DHCP Disabled:?\s+([01])\s*$", re.IGNORECASE)
 _OPTION = re.compile(r"([0-9]{1,3})\s+([0-9]{1,3})((?:\s+[0-9]{1,3})*)\s*$")  # code, length, bytes
@@ -46,17 +44,13 @@ def parse_blocks(text: str) -> dict[str, object]:
     rows: list[dict[str, object]] = []
     for line in text.splitlines():
         if match := _BLOCK.match(line):
-            rows.append(_block(*match.groups()))
+            rows.append(_block(match))
         elif match := _SIZE.match(line):
             parameters["block_size"], parameters["block_count"] = int(match[1]), int(match[2])
         elif match := _NODE_ID.match(line):
             parameters["node_id"] = match[1].upper()
         elif match := _NETWORK.match(line):
             parameters["network"] = match[1]
-        elif match := _IN_USE.match(line):
-            parameters["blocks_in_use"] = int(match[1])
-        elif match := _LEFT_OUT.match(line):
-            parameters["blocks_left_out"] = int(match[1])
         elif match := _PARAMETER.match(line):
             parameters[_PARAMETER_KEYS[match[1]]] = int(match[2])
     if not parameters and not rows:
@@ -104,15 +98,8 @@ def parse_statistics(text: str) -> dict[str, int]:
 Parser = Callable[[str], Mapping[str, object]]
 
 
-def _block(
-    index: str,
-    state: str,
-    owner: str,
-    claim_count: str,
-    offered: str | None,
-    leased: str | None,
-    timeout: str,
-) -> dict[str, object]:
+def _block(match: re.Match[str]) -> dict[str, object]:
+    index, state, owner, claim_count, offered, leased, timeout = match.groups()
     number = int(state)
     return {
         "index": int(index),

@@ -8,7 +8,6 @@ comes, or parsed for ``--json``.
 from __future__ import annotations
 
 import argparse
-import json
 import sys
 from collections.abc import Sequence
 from itertools import chain
@@ -17,7 +16,6 @@ from ddhcp import __version__
 
 from ..console import output
 from ..console.optional_dependencies import install_hint
-from ..console.phrases import printable
 from ..control_protocol.classic_responses import Parser as AnswerParser
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.protocol import MAX_LOG_LEVEL, Command, Request, default_socket_path, lease_time_request
@@ -25,6 +23,7 @@ from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
 from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket
 from .daemon_client import Daemon
+from .streaming import print_json
 
 _ACTIONS = (
     "blocks", "dhcp_options", "statistics", "reset_statistics", "set_option", "remove_option", "lease_time",
@@ -132,8 +131,6 @@ def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | 
         return Request(Command.STATISTICS), parse_statistics
     if options.reset_statistics:
         return Request(Command.STATISTICS_RESET), parse_statistics
-    if options.status:
-        return Request(Command.JSON, arguments={"command": "status"}), _parse_json
     if options.set_option is not None:
         from ..control_protocol.options import parse_option  # on demand: loads the option table
 
@@ -186,35 +183,23 @@ def _run(options: argparse.Namespace) -> int:
 
 def _run_action(options: argparse.Namespace) -> int:
     """Run an action of the classic tool. An action that only changes something has no parser, and needs no reply."""
+    if options.status:  # always JSON
+        print_json(Daemon(find_socket(options.socket)).status())
+        return 0
     request, parser = build_request(options)
     path = find_socket(options.socket)
     chunks = ask(path, request)
     first = next(chunks, b"")
-    if not first and parser is _parse_json:
-        raise Daemon(path).why_unanswered("status")
     if not first and parser is not None:
         raise CtlError(f"the daemon at {path} closed the connection without an answer")
     chunks = chain([first], chunks)
-    if not options.json and parser is not _parse_json:  # --status always prints JSON
+    if not options.json:
         sys.stdout.buffer.writelines(chunks)
         sys.stdout.flush()
         return 0
     answer = collect(chunks).decode(errors="replace")
-    data = {"ok": True} if parser is None else parser(answer)
-    print(json.dumps(data, indent=2), flush=True)
+    print_json({"ok": True} if parser is None else parser(answer))
     return 0
-
-
-def _parse_json(text: str) -> dict[str, object]:
-    try:
-        value = json.loads(text)
-    except (ValueError, RecursionError):
-        raise ValueError("the answer is not JSON") from None
-    if not isinstance(value, dict):
-        raise ValueError("the answer is not a JSON object")
-    if "error" in value:
-        raise ValueError(printable(str(value["error"])))
-    return value
 
 
 def _number(text: str, what: str) -> int:

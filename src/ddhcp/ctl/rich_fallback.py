@@ -21,11 +21,6 @@ class Text:
         self.plain = text
         self._no_wrap = no_wrap
 
-    @classmethod
-    def assemble(cls, *parts: tuple[str, str]) -> Text:
-        """Join pairs of text and style into one unstyled text."""
-        return cls("".join(text for text, _ in parts))
-
     def append(self, text: str, style: str = "") -> None:
         """Append text to this piece of terminal output."""
         self.plain += text

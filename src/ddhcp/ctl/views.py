@@ -68,9 +68,7 @@ def blocks(rows: Sequence[replies.Block]) -> RenderableType:
     """Render address blocks as a table."""
     if not rows:
         return Text("No block of the pool is in use.", "dim")
-    result = table(
-        "block", "first address", "state", "owner", "leases", "expires", right=("block", "leases", "expires")
-    )
+    result = table(*dict(BLOCK_COLUMNS), right=("block", "leases", "expires"))
     for row in rows:
         index, first, state, *others = block_cells(row)
         result.add_row(index, first, Text(state, STATE_STYLES.get(state, "")), *others)
@@ -95,7 +93,7 @@ def leases(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
         if is_search:
             return Text("No lease matches.", "dim")
         return Text("This server has no leases in its blocks. Leave out --here to see all.", "dim")
-    result = table("address", "MAC address", "state", "expires", "server", "name", right=("expires",))
+    result = table(*dict(LEASE_COLUMNS), right=("expires",))
     for row in rows:
         address, mac, state, left, where, name = lease_cells(row)
         state_style = STATE_STYLES.get(state, "dim")
@@ -465,7 +463,8 @@ def history(rows: Sequence[replies.Past], rows6: Sequence[replies.Past6] = ()) -
 
 def event(log_event: replies.Event) -> Text:
     """Render a log event as one line."""
-    line = Text.assemble((f"{clock(log_event['time'])} ", "dim"))
+    line = Text()
+    line.append(f"{clock(log_event['time'])} ", "dim")
     line.append(f"{safe(log_event['level']):7} ", LEVEL_STYLES.get(log_event["level"], "dim"))
     line.append(f"{safe(log_event['event'])}", "bold")
     for name, value in log_event["fields"].items():
