@@ -6,7 +6,6 @@ timer for silence.
 
 from __future__ import annotations
 
-import ctypes
 import socket
 import struct
 from typing import Final
@@ -14,9 +13,9 @@ from typing import Final
 from ...core.effects import ProbeAddress
 from ...core.events import AddressProbed
 from ...primitives.identifiers import Address
-from .datagrams import SendQueue
 from .interfaces import Interface
-from .pending_probes import PendingProbes
+from .pending_probes import Prober
+from .sockets import attach_filter, closed_on_error
 
 _ETH_P_ARP = 0x0806
 _ARP: Final = struct.Struct("!HHBBH6sI6sI")
@@ -29,8 +28,6 @@ _BROADCAST: Final = b"\xff" * 6
 # The Ethernet type and the fields of a request up to the sender, which never change.
 _REQUEST_HEADER: Final = struct.pack("!HHHBBH", _ETH_P_ARP, 1, _IPV4, 6, 4, _REQUEST)
 _REQUEST_FRAME: Final = struct.Struct("!6s6s10s6sI6xI")
-_BATCH = 64  # probes sent with one system call
-_SO_ATTACH_FILTER = 26
 # Classic BPF (code, jump if true, jump if false, constant). It drops ARP requests: in a burst, those of other servers
 # would crowd the replies out of the receive buffer.
 _IS_REPLY = (
@@ -39,65 +36,36 @@ _IS_REPLY = (
     (0x06, 0, 0, 0),  # drop the frame,
     (0x06, 0, 0, _FRAME_SIZE),  # else accept it
 )
-# Not a local variable: compiled code would free the buffer before the kernel reads it.
-_FILTER = ctypes.create_string_buffer(b"".join([struct.pack("HBBI", *step) for step in _IS_REPLY]))
 
 
-class ArpProber:
+class ArpProber(Prober):
     """The ARP socket of one client interface. Raises OSError if it cannot be opened.
 
-    Close it once :meth:`is_done`, so that the link's ARP traffic does not wake the daemon.
+    Close it once ``pending`` is done, so that the link's ARP traffic does not wake the daemon.
     """
 
     def __init__(self, interface: Interface) -> None:
         self._interface = interface
-        self._pending = PendingProbes()
-        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
-        try:
-            header = struct.pack("HP", len(_IS_REPLY), ctypes.addressof(_FILTER))
-            self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, header)
-            self._socket.bind((interface.name, _ETH_P_ARP))
-        except OSError:
-            self._socket.close()
-            raise
-        self._requests = SendQueue(self._socket, _BATCH, _FRAME_SIZE)
-
-    def fileno(self) -> int:
-        """The descriptor to watch for ARP replies."""
-        return self._socket.fileno()
+        sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
+        with closed_on_error(sock):
+            attach_filter(sock, _IS_REPLY)
+            sock.bind((interface.name, _ETH_P_ARP))
+        super().__init__(sock, _FRAME_SIZE)
 
     def probe(self, effect: ProbeAddress, interface: Interface, now: float) -> None:
         """Queue an ARP probe for :meth:`flush`. ``interface`` is passed again, as its addresses may change."""
         self._interface = interface
-        self._pending.add(effect.address, effect.timeout_s, now)
+        self.pending.add(effect.address, effect.timeout_s, now)
         # An ordinary ARP request names this host as its sender, whereas a probe comes from 0.0.0.0.
         sender = own_address_near(interface, effect.address) if effect.is_ordinary else 0
         self._requests.add(probe_frame(interface.mac or bytes(6), effect.address, sender, effect.mac or _BROADCAST))
 
-    def flush(self) -> list[OSError]:
-        """Send the queued ARP probes and return the errors."""
-        return self._requests.flush()
-
-    def receive(self, now: float) -> AddressProbed | None:
-        """The next reply to a pending ARP probe, None if there is none yet. Raises OSError."""
-        while True:
-            try:
-                frame = self._socket.recv(_FRAME_SIZE)
-            except BlockingIOError:
-                return None
-            sender = parse_sender(frame, self._interface.mac or b"")
-            if sender is not None:
-                address, mac = sender
-                if self._pending.accept(address, now):
-                    return AddressProbed(self._interface.name, address, True, mac)
-
-    def is_done(self, now: float) -> bool:
-        """Return whether all ARP probes have been answered or have timed out."""
-        return self._pending.is_done(now)
-
-    def close(self) -> None:
-        """Close the ARP socket."""
-        self._socket.close()
+    def _reply_in(self, packet: bytes, now: float) -> AddressProbed | None:
+        sender = parse_sender(packet, self._interface.mac)
+        if sender is None:
+            return None
+        address, mac = sender
+        return AddressProbed(self._interface.name, address, True, mac) if self.pending.accept(address, now) else None
 
 
 def own_address_near(interface: Interface, address: int) -> int:

@@ -22,6 +22,7 @@ from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps
 from .interfaces import Interface
 from .repeaters import Repeaters
 from .server_port import bind_server_port
+from .sockets import closed_on_error
 
 MAX_REPLY_BYTES = 9216  # with headers: the largest MTU of real Ethernets
 _RECEIVE_BUFFER_BYTES = 4 << 20
@@ -67,19 +68,13 @@ class ClientSockets:
         self._unicast: dict[int, socket.socket] = {}  # by the interface's address to which each is bound
         self._repeaters: Repeaters | None = None
         self.udp = _udp_socket(interface)
-        try:
+        with closed_on_error(self.udp):
             self.shares_port = bind_server_port(self.udp, constants.SERVER_PORT)
             # Protocol 0: this socket only sends, so the kernel queues nothing for it.
             self.raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
-        except OSError:
-            self.udp.close()
-            raise
-        try:
+        with closed_on_error(self):
             self.raw.bind((interface.name, 0))
             self._repeaters = Repeaters(interface.name) if interface.mac else None
-        except OSError:
-            self.close()
-            raise
         self.descriptors: list[int] = []
         self.follow_addresses()
         self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _SOCKADDR.size, _CONTROL_BYTES)
@@ -195,26 +190,20 @@ class ClientSockets:
 
 def _udp_socket(interface: Interface) -> socket.socket:
     sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-    try:
+    with closed_on_error(sock):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         enlarge_buffer(sock)
         sock.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
         enable_timestamps(sock)
-    except OSError:
-        sock.close()
-        raise
     return sock
 
 
 def _unicast_socket(interface: Interface, address: int) -> socket.socket:
     sock = _udp_socket(interface)
-    try:
+    with closed_on_error(sock):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.bind((socket.inet_ntoa(address.to_bytes(4, "big")), constants.SERVER_PORT))
-    except OSError:
-        sock.close()
-        raise
     return sock
 
 

@@ -6,15 +6,16 @@ pending, the socket is drained into priority queues, and the messages are taken 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, MutableMapping
+from collections.abc import Callable, MutableMapping
 from typing import Final, Generic, Protocol, TypeVar
 
 from ...system.clock import boot_time
 from .client_link import BATCH
+from .receive_queue import E, PriorityQueues
 
 READ_FOR_S: Final = 0.05  # longest time spent draining a flooded socket before replying
 
-E = TypeVar("E")
+T = TypeVar("T")
 
 
 class Receiver(Protocol[E]):
@@ -24,20 +25,6 @@ class Receiver(Protocol[E]):
 
     def receive(self) -> list[E]:
         """Read up to ``BATCH`` pending datagrams from each of its sockets. Raises OSError."""
-
-
-class PriorityQueues(Protocol[E]):
-    """The messages that wait under overload. ``dropped`` counts overflows."""
-
-    dropped: int
-
-    def __len__(self) -> int: ...
-
-    def put(self, events: Iterable[E], now: float) -> None:
-        """Queue messages by priority."""
-
-    def take(self, now: float, *, is_flooded: bool) -> list[E]:
-        """Pop the next batch. ``is_flooded``: the socket could not be drained."""
 
 
 class Intake(Generic[E]):
@@ -61,11 +48,7 @@ class Intake(Generic[E]):
 
     def _receive(self) -> list[E]:
         receiver = self._receiver
-        try:
-            events = receiver.receive()
-        except OSError:
-            self._counters["daemon.receive_errors"] += 1
-            return []
+        events = received(receiver.receive, self._counters)
         if receiver.oversized:
             self._counters["daemon.oversized"] += receiver.oversized
             receiver.oversized = 0
@@ -84,3 +67,12 @@ class Intake(Generic[E]):
         queues.dropped = 0
         self.has_backlog = len(queues) > 0
         return events
+
+
+def received(receive: Callable[[], list[T]], counters: MutableMapping[str, int]) -> list[T]:
+    """Read a batch from a socket. A failure is counted, and gives an empty batch."""
+    try:
+        return receive()
+    except OSError:
+        counters["daemon.receive_errors"] += 1
+        return []

@@ -25,17 +25,18 @@ from ...dhcp.constants import BROADCAST_ADDRESS
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback
 from .arp_probe import ArpProber
-from .client_link import BATCH, ClientSockets, client_link, describe_socket_error
+from .client_link import ClientSockets, client_link, describe_socket_error
 from .dhcp6_status import Dhcp6Status
 from .host_network import SURVEY
 from .icmp_probe import IcmpProber
-from .intake import Intake
+from .intake import Intake, received
 from .interfaces import Interface, get_interface
 from .link_states import UP, LinkStates, interface_fault
 from .miswiring import dead_port_advice
 from .netlink import ChangeMonitor
 from .next_node import NextNode
 from .peer_links import PeerLinks
+from .pending_probes import Prober
 from .receive_queue import ReceiveQueue
 from .routed_replies import RoutedReplies
 from .routes import ReversePathCheck, carrier_of
@@ -112,7 +113,6 @@ class Links:
         self.client_names = self._listed  # the listed interfaces and the found ones
         self._clients: dict[str, ClientSockets] = {}
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
-        self._changed: dict[str, e.ClientLink] = {}  # to be reported in one event
         self._is_known = is_known
         self._reverse_path = ReversePathCheck()
         self._intakes: dict[str, Intake[e.DhcpReceived]] = {}
@@ -201,10 +201,7 @@ class Links:
         self._reported.clear()
         self.peers.forget_reports()
         with SURVEY.lasting():
-            for sockets in self._clients.values():
-                if not self._lacks_policy(sockets.interface):
-                    self._queue_report(sockets)
-            self._feed_queued_reports(now)
+            self._report([name for name, each in self._clients.items() if not self._lacks_policy(each.interface)], now)
             if self._links6 is not None:
                 self._links6.announce(now)
 
@@ -218,7 +215,7 @@ class Links:
         if not effect.link:  # the address is behind a relay agent
             if self._icmp is None:
                 self._icmp = IcmpProber()
-                self._watch(self._icmp.fileno(), partial(self._on_icmp, self._icmp))
+                self._watch(self._icmp.fileno(), partial(self._on_probed, self._icmp))
             self._icmp.probe(effect, now)
             return
         sockets = self._clients.get(effect.link)
@@ -230,30 +227,17 @@ class Links:
             self._watch(prober.fileno(), partial(self._on_arp, effect.link))
         prober.probe(effect, sockets.interface, now)
 
-    def _on_icmp(self, prober: IcmpProber, now: float) -> None:
-        try:
-            events = prober.receive(now)
-        except OSError:
-            self._counters["daemon.receive_errors"] += 1
-            return
-        for event in events:
+    def _on_probed(self, prober: Prober, now: float) -> None:
+        for event in received(partial(prober.receive, now), self._counters):
             self._feed(event, now)
 
     def _on_arp(self, name: str, now: float) -> None:
         prober = self._probers.get(name)
         if prober is None:
             return
-        for _ in range(BATCH):
-            try:
-                event = prober.receive(now)
-            except OSError:
-                event = None
-                self._counters["daemon.receive_errors"] += 1
-            if event is None:
-                break
-            self._feed(event, now)
+        self._on_probed(prober, now)
         # The socket is closed only here, when a frame has arrived. Until then, an open socket costs nothing.
-        if prober.is_done(now):
+        if prober.pending.is_done(now):
             self._close_prober(name)
 
     def _close_prober(self, name: str) -> None:
@@ -392,7 +376,7 @@ class Links:
         interfaces = {name: get_interface(name) for name in self.client_names}
         with SURVEY.lasting():  # reads the kernel's tables only once for all interfaces
             are_settled += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
-            self._feed_queued_reports(now)
+            self._report([name for name in interfaces if name in self._clients], now)
             self._next_node.follow([sockets.interface for sockets in self._clients.values()])
             are_settled.append(self._refresh_dhcp6(interfaces, now))
         if self.prefix_routes is not None:
@@ -435,7 +419,6 @@ class Links:
             sockets.interface = interface
             sockets.follow_addresses()
             self._watch_client(sockets)
-        self._queue_report(sockets)
         return True
 
     def _open_client(self, name: str, interface: Interface) -> bool:
@@ -447,7 +430,6 @@ class Links:
             return False
         self.adopt_client(sockets)
         self._states.note(name, UP)
-        self._queue_report(sockets)
         return True
 
     def _stop_serving(self, name: str, now: float) -> None:
@@ -467,28 +449,24 @@ class Links:
             return _NO_POLICY
         return "" if interface.ipv4 else _NO_IPV4
 
-    def _queue_report(self, sockets: ClientSockets) -> None:
-        """If an interface's addresses or default options have changed, queue a report of that for the core."""
-        link = client_link(sockets.interface)
-        if self._detect_defaults is not None:
-            link = replace(link, surroundings=self._detect_defaults(sockets.interface))
-        before = self._reported.get(link.name)
-        if before != link:
+    def _report(self, names: list[str], now: float) -> None:
+        """Report those of these open interfaces whose addresses or default options have changed, in one event."""
+        links = [self._link_of(self._clients[name].interface) for name in names]
+        changed = [link for link in links if self._reported.get(link.name) != link]
+        for link in changed:
+            before = self._reported.get(link.name)
             self._reported[link.name] = link
             if before is None or before.addresses != link.addresses:
-                self._on_network(sockets.interface)
-            self._changed[link.name] = link
+                self._on_network(self._clients[link.name].interface)
+        if changed:
+            self._feed(e.ClientLinkUp(changed[0], tuple(changed[1:])), now)
 
-    def _feed_queued_reports(self, now: float) -> None:
-        """Report all changed interfaces to the core in one event."""
-        links = list(self._changed.values())
-        self._changed = {}
-        if links:
-            self._feed(e.ClientLinkUp(links[0], tuple(links[1:])), now)
+    def _link_of(self, interface: Interface) -> e.ClientLink:
+        link = client_link(interface)
+        return link if self._detect_defaults is None else replace(link, surroundings=self._detect_defaults(interface))
 
     def _close_client(self, sockets: ClientSockets) -> None:
         self._reported.pop(sockets.interface.name, None)
-        self._changed.pop(sockets.interface.name, None)
         self._close_prober(sockets.interface.name)
         self._unwatch_client(sockets)
         sockets.close()

@@ -101,8 +101,8 @@ def devices(master: int = 0) -> list[Device]:
 
 def _read_device(body: bytes) -> Device:
     _, _, index, flags, _ = _LINK_INFO.unpack_from(body)
-    attributes = dict(read_attributes(body, _LINK_INFO.size))
-    kind = dict(read_attributes(attributes.get(_IFLA_LINKINFO, b""), 0)).get(_IFLA_INFO_KIND, b"")
+    attributes = read_attributes(body, _LINK_INFO.size)
+    kind = read_attributes(attributes.get(_IFLA_LINKINFO, b""), 0).get(_IFLA_INFO_KIND, b"")
     mac = attributes.get(_IFLA_ADDRESS, b"")
     return Device(
         index,
@@ -120,7 +120,7 @@ def addresses(index: int = 0) -> Iterator[HostAddress]:
     for body in ask(_RTM_GETADDR, NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, index)):
         family, prefix_len, flags, scope, its_index = _ADDRESS_INFO.unpack_from(body)
         if family in (socket.AF_INET, socket.AF_INET6) and index in (0, its_index):
-            attributes = dict(read_attributes(body, _ADDRESS_INFO.size))
+            attributes = read_attributes(body, _ADDRESS_INFO.size)
             # On a point-to-point link IFA_ADDRESS is the other end's.
             packed = attributes.get(_IFA_LOCAL) or attributes[_IFA_ADDRESS]
             lifetimes_s = _CACHE_INFO.unpack_from(attributes.get(_IFA_CACHEINFO, b"\xff" * _CACHE_INFO.size))
@@ -170,7 +170,7 @@ class NetlinkClient:
         answer: list[bytes] = []
         is_consistent = True
         while True:
-            for kind, flags, sequence, body in _messages(self._socket.recv(_NETLINK_BUFFER_BYTES)):
+            for (_, kind, flags, sequence, _), body in read_records(self._socket.recv(_NETLINK_BUFFER_BYTES), _HEADER):
                 if sequence != self._sequence:
                     continue
                 is_consistent = is_consistent and not flags & _NLM_F_DUMP_INTERRUPTED
@@ -190,30 +190,25 @@ class NetlinkClient:
         self._socket.close()
 
 
-def _messages(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
-    """The messages of a netlink datagram: type, flags, sequence number, body."""
-    position = 0
-    while position + _HEADER.size <= len(data):
-        size, kind, flags, sequence, _ = _HEADER.unpack_from(data, position)
-        if size < _HEADER.size:
+def read_records(data: bytes, header: struct.Struct, position: int = 0) -> Iterator[tuple[tuple[int, ...], bytes]]:
+    """Yield the header's fields and the body of each message, attribute or next hop. The first field is its size."""
+    while position + header.size <= len(data):
+        fields = header.unpack_from(data, position)
+        size = fields[0]
+        if size < header.size:
             return
-        yield kind, flags, sequence, data[position + _HEADER.size : position + size]
+        yield fields, data[position + header.size : position + size]
         position += (size + 3) & ~3
 
 
-def read_attributes(body: bytes, position: int) -> Iterator[tuple[int, bytes]]:
-    """The attributes of a netlink message's body, from ``position`` on: type, value."""
-    while position + _ATTRIBUTE.size <= len(body):
-        size, kind = _ATTRIBUTE.unpack_from(body, position)
-        if size < _ATTRIBUTE.size:
-            return
-        yield kind & _ATTRIBUTE_TYPE, body[position + _ATTRIBUTE.size : position + size]
-        position += (size + 3) & ~3
+def read_attributes(body: bytes, position: int) -> dict[int, bytes]:
+    """Return the attributes of a netlink message's body by type, from ``position`` on."""
+    return {kind & _ATTRIBUTE_TYPE: value for (_, kind), value in read_records(body, _ATTRIBUTE, position)}
 
 
 def _deleted_links(data: bytes) -> Iterator[int]:
     """Yield the indices of the interfaces that a netlink datagram reports as deleted."""
-    for kind, _, _, body in _messages(data):
+    for (_, kind, *_), body in read_records(data, _HEADER):
         if kind == _RTM_DELLINK:
             family, _, index, _, _ = _LINK_INFO.unpack_from(body)
             if family == socket.AF_UNSPEC:  # AF_BRIDGE only means that a port left its bridge

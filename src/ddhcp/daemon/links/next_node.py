@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from ...core.events import Event
 from .client_link import ClientSockets
+from .intake import received
 from .interfaces import Interface, interfaces_with_ipv4
 from .stacking import plugged_into
 
@@ -52,11 +53,7 @@ class NextNode:
             self.close()
 
     def _receive(self, now: float) -> None:
-        try:
-            events = self._sockets.receive() if self._sockets is not None else []
-        except OSError:
-            self.counters["daemon.receive_errors"] += 1
-            return
+        events = received(self._sockets.receive, self.counters) if self._sockets is not None else []
         for event in events:
             if event.destination == self._address:  # a broadcast arrives on the bridge as well
                 event.link = self._bridge

@@ -29,6 +29,7 @@ from ...core.identity.peer import address_text
 from ...core.records import StoredNode
 from ...swarm import DDHCP_GROUP
 from ..logs.event_log import EventLog
+from .intake import received
 from .interfaces import LINK_LOCAL, Interface, eui64_address, get_interface
 from .ipv6 import DUPLICATE_ADDRESS, diagnose_link_local
 from .link_states import UP, LinkStates, interface_fault
@@ -212,11 +213,7 @@ class PeerLinks:
     def _on_link(self, link: ServerLink, sock: socket.socket, now: float) -> None:
         if link is not self._link:
             return
-        try:
-            events = link.receive(sock)
-        except OSError:
-            self._counters["daemon.receive_errors"] += 1
-            return
+        events = received(partial(link.receive, sock), self._counters)
         if events:
             self.heard_at[link.group_of(sock)] = now
         for event in events:
@@ -228,12 +225,7 @@ class PeerLinks:
                 self._counters["daemon.foreign_sources"] += 1
 
     def _on_port(self, port: RoutedPort, now: float) -> None:
-        try:
-            events = port.receive()
-        except OSError:
-            self._counters["daemon.receive_errors"] += 1
-            return
-        for event in events:
+        for event in received(port.receive, self._counters):
             if event.source.startswith(LINK_LOCAL):  # the core would take it for a peer on the server interface
                 self._counters["daemon.foreign_sources"] += 1
             else:

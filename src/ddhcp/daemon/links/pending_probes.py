@@ -3,6 +3,14 @@
 from __future__ import annotations
 
 import math
+import socket
+from typing import Final
+
+from ...core.events import AddressProbed
+from .datagrams import SendQueue
+
+BATCH: Final = 64  # probes sent with one system call, and packets read at a time
+_MAX_PACKET: Final = 128
 
 
 class PendingProbes:
@@ -42,3 +50,39 @@ class PendingProbes:
     def is_done(self, now: float) -> bool:
         """Return whether no more replies are awaited."""
         return now > self._until or not (self._recent or self._older)
+
+
+class Prober:
+    """A socket for probes of ``size`` bytes. A subclass queues them in ``_requests``, and recognises the replies."""
+
+    def __init__(self, sock: socket.socket, size: int, name_size: int = 0) -> None:
+        self.pending = PendingProbes()
+        self._socket = sock
+        self._requests = SendQueue(sock, BATCH, size, name_size)
+
+    def fileno(self) -> int:
+        """The descriptor to watch for replies."""
+        return self._socket.fileno()
+
+    def flush(self) -> list[OSError]:
+        """Send the queued probes and return the errors."""
+        return self._requests.flush()
+
+    def receive(self, now: float) -> list[AddressProbed]:
+        """Read a batch of packets, and return the replies to pending probes. Raises OSError."""
+        replies = []
+        for _ in range(BATCH):
+            try:
+                packet = self._socket.recv(_MAX_PACKET)
+            except BlockingIOError:
+                break
+            if (reply := self._reply_in(packet, now)) is not None:
+                replies.append(reply)
+        return replies
+
+    def _reply_in(self, packet: bytes, now: float) -> AddressProbed | None:
+        raise NotImplementedError
+
+    def close(self) -> None:
+        """Close the socket."""
+        self._socket.close()

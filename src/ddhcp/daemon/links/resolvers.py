@@ -8,6 +8,8 @@ import struct
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
+from .sockets import closed_on_error
+
 DOMAIN_PORT: Final = 53
 LOCAL_NAME: Final = b"\x09localhost\0"  # a resolver answers this at once, without asking others (RFC 6761 6.3)
 OUTSIDE_NAME: Final = b"\x07example\x03com\0"  # reserved for such uses (RFC 2606)
@@ -36,15 +38,12 @@ class Query:
     def __init__(self, server: IPv4Address | IPv6Address, name: bytes, timeout_s: float = 0, source: str = "") -> None:
         self._message = _HEADER.pack(os.urandom(2), _WANTS_RECURSION, 1) + name + _A_IN
         self.socket = socket.socket(socket.AF_INET if server.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM)
-        try:
+        with closed_on_error(self.socket):
             self.socket.settimeout(timeout_s)
             if source:
                 self.socket.bind((source, 0))
                 self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, _FORWARDED_TTL)
             self.socket.connect((str(server), DOMAIN_PORT))
-        except OSError:
-            self.socket.close()
-            raise
 
     def send(self) -> None:
         """Send the query, or repeat it."""

@@ -15,6 +15,7 @@ from ...primitives.digests import blake2b
 from ...swarm import MULTICAST_PORT, UNICAST_PORT
 from .interfaces import Interface
 from .server_link import ServerLink, open_socket, socket_name
+from .sockets import closed_on_error
 
 
 class RoutedLink(ServerLink):
@@ -26,12 +27,9 @@ class RoutedLink(ServerLink):
         assert interface.link_local is not None
         self.multicast = open_socket(None)
         self.unicast = open_socket(None)
-        try:
+        with closed_on_error(self):
             for sock, port in ((self.multicast, MULTICAST_PORT), (self.unicast, UNICAST_PORT)):
                 sock.bind((str(IPv6Address(interface.link_local)), port))
-        except OSError:
-            self.close()
-            raise
 
     @property
     def sockets(self) -> tuple[socket.socket, ...]:

@@ -18,6 +18,7 @@ from ...core.effects import SendUnicast
 from ...core.events import SwarmReceived
 from ...core.state.limits import remember
 from .server_link import IPV4_MAPPED, PeerReceiver, open_socket, prepare_socket
+from .sockets import closed_on_error
 
 _IP_MTU_DISCOVER: Final = 10  # <linux/in.h>
 _IP_PMTUDISC_DONT: Final = 0
@@ -40,16 +41,13 @@ class RoutedPort:
                 raise
             self.socket = prepare_socket(socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK))
         self._has_ipv6 = self.socket.family == socket.AF_INET6
-        try:
+        with closed_on_error(self.socket):
             # Routers may fragment: tunnels between sites often lose the ICMP errors of path MTU discovery.
             self.socket.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _IP_PMTUDISC_DONT)
             self.socket.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
             if self._has_ipv6:
                 self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             self.socket.bind(("", port))
-        except OSError:
-            self.socket.close()
-            raise
         self._incoming = PeerReceiver(is_ipv4=not self._has_ipv6)
         self._named: dict[bool, bytes] = {}  # this machine's address in ``swarm.peers``, by "is IPv4"
         self._local_by_peer: OrderedDict[bytes, bytes] = OrderedDict()  # the address to which each peer has sent

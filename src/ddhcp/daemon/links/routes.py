@@ -17,7 +17,7 @@ from typing import Final
 from ...core.policy import network_of
 from ...core.state.limits import remember
 from .interfaces import Interface
-from .netlink import ask, attribute, number_in, read_attributes
+from .netlink import ask, attribute, number_in, read_attributes, read_records
 
 _RTM_GETROUTE = 26
 _RTM_F_FIB_MATCH = 0x2000  # return the matching routing table entry (Linux 4.13)
@@ -57,20 +57,11 @@ def route_to(address: int, via: int = 0) -> Route | None:
         (body,) = ask(_RTM_GETROUTE, 0, query)
     except OSError:
         return None
-    attributes = dict(read_attributes(body, _ROUTE_INFO.size))
+    attributes = read_attributes(body, _ROUTE_INFO.size)
     gateway = int.from_bytes(attributes.get(_RTA_GATEWAY, b""), "big")
     prefix_len = body[1]  # rtm_dst_len
-    return Route(number_in(attributes, _RTA_OIF), gateway, prefix_len, _next_hops(attributes.get(_RTA_MULTIPATH, b"")))
-
-
-def _next_hops(value: bytes) -> tuple[int, ...]:
-    indices = []
-    position = 0
-    while position + _NEXT_HOP.size <= len(value):
-        size, _, _, index = _NEXT_HOP.unpack_from(value, position)
-        indices.append(index)
-        position += max(_NEXT_HOP.size, (size + 3) & ~3)
-    return tuple(indices)
+    hops = tuple(index for (*_, index), _ in read_records(attributes.get(_RTA_MULTIPATH, b""), _NEXT_HOP))
+    return Route(number_in(attributes, _RTA_OIF), gateway, prefix_len, hops)
 
 
 def carrier_of(interface: Interface, others: Iterable[Interface]) -> Interface:

@@ -18,6 +18,7 @@ from ...core.events import SwarmReceived
 from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT, UNICAST_PORT
 from .datagrams import STAMP, SendQueue, Slots, enable_timestamps
 from .interfaces import LINK_LOCAL, Interface
+from .sockets import closed_on_error
 
 BATCH = 64  # datagrams read per socket and loop iteration
 _RECEIVE_BUFFER_BYTES = 1 << 20
@@ -101,7 +102,7 @@ class ServerLink:
         self.ddhcp_multicast = open_socket(interface.name)
         self.unicast = open_socket(interface.name)
         index = struct.pack("@I", interface.index)
-        try:
+        with closed_on_error(self):
             for sock, group in ((self.multicast, MULTICAST_GROUP), (self.ddhcp_multicast, DDHCP_GROUP)):
                 sock.bind((socket.inet_ntop(socket.AF_INET6, group), MULTICAST_PORT, 0, interface.index))
                 sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group + index)
@@ -110,9 +111,6 @@ class ServerLink:
             self.unicast.bind((source, UNICAST_PORT, 0, interface.index))
             self.unicast.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
             self.unicast.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 1)
-        except OSError:
-            self.close()
-            raise
 
     def receive(self, sock: socket.socket) -> list[SwarmReceived]:
         """Read up to ``BATCH`` pending datagrams from ``sock``. Raises OSError."""

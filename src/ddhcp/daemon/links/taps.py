@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import socket
-import struct
 from collections.abc import Sequence
 from typing import Final
 
-from . import mmsg
+from .sockets import Instruction, attach_filter, closed_on_error
 
 # The size of a field (BYTE, HALF or WORD), its offset from the IP header, a value, and whether the field must be equal
 # to the value or differ from it. Example: (BYTE, 9, 17, True) selects UDP in IPv4.
@@ -32,9 +31,6 @@ _PROTOCOL_AT: Final = _ANCILLARY
 _VLAN_TAG_AT: Final = _ANCILLARY + 44
 _HAS_VLAN_TAG_AT: Final = _ANCILLARY + 48
 _VLAN_ID: Final = 0xFFF
-_INSTRUCTION: Final = struct.Struct("@HBBI")  # struct sock_filter
-_PROGRAM: Final = struct.Struct("@HP")  # struct sock_fprog
-_SO_ATTACH_FILTER: Final = 26
 _SOL_PACKET: Final = 263
 _PACKET_IGNORE_OUTGOING: Final = 23
 _ETH_P_ALL: Final = 3
@@ -59,30 +55,24 @@ def open_tap(
     Raises OSError.
     """
     tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)  # deaf until it is bound
-    try:
-        code = _compile([(WORD, _PROTOCOL_AT, protocol, True), *tests], size, unless_source_at)
-        _handle, address = mmsg.pin(code)
-        tap.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, _PROGRAM.pack(len(code) // _INSTRUCTION.size, address))
+    with closed_on_error(tap):
+        attach_filter(tap, _compile([(WORD, _PROTOCOL_AT, protocol, True), *tests], size, unless_source_at))
         if not sees_outgoing:
             with contextlib.suppress(OSError):  # Linux 4.20; it only saves time
                 tap.setsockopt(_SOL_PACKET, _PACKET_IGNORE_OUTGOING, 1)
         tap.bind((name, _ETH_P_ALL))
-    except OSError:
-        tap.close()
-        raise
     return tap
 
 
-def _load_both(load: int, one: int, other: int) -> list[tuple[int, int, int, int]]:
+def _load_both(load: int, one: int, other: int) -> list[Instruction]:
     """Return the instructions that load one field into the index register, and another into the accumulator."""
     return [(load, 0, 0, one), (_TO_INDEX, 0, 0, 0), (load, 0, 0, other)]
 
 
-def _compile(tests: Sequence[Test], size: int, unless_source_at: int) -> bytearray:
+def _compile(tests: Sequence[Test], size: int, unless_source_at: int) -> list[Instruction]:
     """Return the BPF program for ``tests``. It also drops VLAN-tagged frames, which belong to other links.
 
-    An instruction is (code, instructions to skip if true, to skip if false, constant). The program is built from its
-    end, so that the distance to the final "drop" is always known.
+    The program is built from its end, so that the distance to the final "drop" is always known.
     """
     program = [
         (WORD, 0, 0, _HAS_VLAN_TAG_AT),
@@ -102,4 +92,4 @@ def _compile(tests: Sequence[Test], size: int, unless_source_at: int) -> bytearr
         to_drop = len(program) - 1
         if_equal, if_different = (0, to_drop) if must_be_equal else (to_drop, 0)
         program = [(load, 0, 0, offset), (_JUMP_IF_EQUAL, if_equal, if_different, value), *program]
-    return bytearray(b"".join(_INSTRUCTION.pack(*instruction) for instruction in program))
+    return program

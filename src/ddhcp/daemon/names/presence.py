@@ -98,6 +98,5 @@ def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> 
                 raise errors[0]
             while silent and (left_s := now + ATTEMPT_S - time.monotonic()) > 0:
                 poller.poll(left_s * 1000)
-                replies = [*icmp.receive(now), *(link.receive(now) for link in links)]
-                silent -= {reply.address for reply in replies if reply is not None}
+                silent -= {reply.address for prober in (icmp, *links) for reply in prober.receive(now)}
     return macs.keys() - silent

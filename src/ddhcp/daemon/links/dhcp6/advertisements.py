@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
+import selectors
 import socket
 import struct
 import sys
@@ -18,9 +19,9 @@ from typing import Final
 
 from ....dhcp6 import is_link_local
 from ...logs.event_log import EventLog
-from ...runtime.exception_guard import Callback
 from ..client_link import BATCH
 from ..interfaces import Interface
+from ..sockets import closed_on_error
 from ..taps import BYTE, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 from .advertised_prefixes import AdvertisedPrefixes
 from .raw_sender import HOP_LIMIT, RawSender, checksum
@@ -56,18 +57,10 @@ class AdvertisementWatch:
     has brought an M or O flag; otherwise "". ``due_at``: when to call :meth:`run`.
     """
 
-    def __init__(
-        self,
-        interface: Interface,
-        log: EventLog,
-        watch: Callable[[int, Callback], None],
-        unwatch: Callable[[int], None],
-        now: float,
-    ) -> None:
+    def __init__(self, interface: Interface, log: EventLog, selector: selectors.BaseSelector, now: float) -> None:
         self._interface = interface
         self._log = log
-        self._watch = watch
-        self._unwatch = unwatch
+        self._selector = selector
         self.prefixes = AdvertisedPrefixes()
         self.fault = ""
         self.due_at = now
@@ -78,14 +71,11 @@ class AdvertisementWatch:
         # is missed.
         self._tap: socket.socket | None = None
         self._icmp = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
-        try:
+        with closed_on_error(self._icmp):
             self._icmp.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, _ALL_BUT_ADVERTISEMENTS)
             self._icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, 1)
             self._icmp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
-        except OSError:
-            self._icmp.close()
-            raise
-        watch(self._icmp.fileno(), lambda now: self._read(partial(_from_socket, self._icmp), now))
+        selector.register(self._icmp, selectors.EVENT_READ, partial(self._read, partial(_from_socket, self._icmp)))
 
     def run(self, now: float) -> None:
         """Send the next solicitation, or give up."""
@@ -114,11 +104,12 @@ class AdvertisementWatch:
     def _open_tap(self) -> None:
         if self._tap is None:
             self._tap = tap = open_tap(self._interface.name, _ADVERTISEMENTS, _MAX_PACKET, sees_outgoing=True)
-            self._watch(tap.fileno(), lambda now: self._read(lambda: advertisement_in(tap.recv(_MAX_PACKET)), now))
+            read = partial(self._read, lambda: advertisement_in(tap.recv(_MAX_PACKET)))
+            self._selector.register(tap, selectors.EVENT_READ, read)
 
     def _close_tap(self) -> None:
         if self._tap is not None:
-            self._unwatch(self._tap.fileno())
+            self._selector.unregister(self._tap)
             self._tap.close()
             self._tap = None
 
@@ -149,7 +140,7 @@ class AdvertisementWatch:
     def close(self) -> None:
         """Close the sockets."""
         self._close_tap()
-        self._unwatch(self._icmp.fileno())
+        self._selector.unregister(self._icmp)
         self._icmp.close()
 
 

@@ -24,7 +24,6 @@ from ....dhcp6 import is_link_local
 from ....dhcp6.constants import ADDR_REG_INFORM, ADDR_REG_REPLY, RELAY_FORWARD, SERVER_PORT
 from ....dhcp6.summary import link_addresses
 from ...logs.event_log import EventLog
-from ...runtime.exception_guard import Callback
 from ..dhcp6_status import Dhcp6Status
 from ..host_network import name_server_addresses6
 from ..intake import Intake
@@ -79,10 +78,8 @@ class Links6:
         self._states = LinkStates("dhcp6", log, counters)
         self._sockets: dict[str, ServerSocket] = {}
         self._reported: dict[str, e.ClientLink6] = {}  # last state reported to the core
-        self._changed: dict[str, e.ClientLink6] = {}  # to be reported in one event
         self._intakes: dict[str, Intake[e.Dhcp6Received]] = {}
         self._router_watches: dict[str, AdvertisementWatch] = {}
-        self._lifetimes: Ends = {}  # of this host's addresses, as of the latest refresh
         self._routed: RawSender | None = None
         self._faults: dict[str, str] = {}  # of the interfaces that are up, but not served
         self._needs_dhcp6: set[str] = set()  # the interfaces on which such a fault concerns the operator
@@ -124,10 +121,7 @@ class Links6:
     def announce(self, now: float) -> None:
         """Report the open interfaces to a new core."""
         self._reported.clear()
-        self._lifetimes = address_ends(now)
-        for port in self._sockets.values():
-            self._report(port.interface, now)
-        self._feed_reports(now)
+        self._report(self._sockets, now)
 
     def deadline(self) -> float:
         """Return when :meth:`refresh` is next due."""
@@ -226,9 +220,8 @@ class Links6:
             self._states.by_name.pop(name, None)
         self._faults.clear()
         self._needs_dhcp6.clear()
-        self._lifetimes = address_ends(now)
         are_settled = [self._refresh_interface(name, interface, now) for name, interface in interfaces.items()]
-        self._feed_reports(now)
+        self._report([name for name in interfaces if name in self._sockets], now)
         return all(are_settled)
 
     def _refresh_interface(self, name: str, interface: Interface | None, now: float) -> bool:
@@ -256,7 +249,6 @@ class Links6:
             return False
         port.interface = interface
         self._states.note(name, UP)
-        self._report(interface, now)
         return True
 
     def _fail(self, name: str, fault: str, now: float) -> None:
@@ -271,7 +263,7 @@ class Links6:
             self._close_watch(name)
             return
         if watch is None:
-            watch = AdvertisementWatch(interface, self._log, self._watch, self._unwatch, now)
+            watch = AdvertisementWatch(interface, self._log, self._selector, now)
             self._router_watches[name] = watch
         if watch.due_at <= now:
             watch.run(now)
@@ -281,38 +273,24 @@ class Links6:
         if port.shares_port:
             self._log.write(logging.WARNING, "dhcp6-port-shared", {"interface": interface.name})
         intake = self._intakes[interface.name] = Intake(port, Backlog(self._is_known), self._counters)
-        self._watch(port.udp.fileno(), partial(self._on_readable, intake))
+        self._selector.register(port.udp, selectors.EVENT_READ, partial(self._on_readable, intake))
         # The packet socket is read even without UDP traffic. Otherwise, frames that a firewall keeps from the UDP port
         # would fill its buffer.
         if port.frames is not None:
-            self._watch(port.frames.socket.fileno(), partial(_learn, port.frames))
+            self._selector.register(port.frames.socket, selectors.EVENT_READ, partial(_learn, port.frames))
         return port
 
-    def _report(self, interface: Interface, now: float) -> None:
-        """Prepare a link-up event for the core if an interface's addresses, lifetimes or DNS servers changed."""
-        link_local = int.from_bytes(interface.link_local or b"", "big")
-        answers_at = name_server_addresses6(address for address, _ in interface.ipv6)
-        lifetimes: list[tuple[int, float, float]] = []
-        for address, _ in interface.ipv6:
-            preferred_until, valid_until = self._lifetimes.get((interface.index, address), (now, now))
-            if preferred_until < math.inf:
-                lifetimes.append((address, preferred_until, valid_until))
-        mac = interface.mac or bytes(6)
-        link = e.ClientLink6(interface.name, mac, link_local, interface.ipv6, answers_at, tuple(lifetimes))
-        if self._reported.get(link.name) != link:
-            self._changed[link.name] = link
-
-    def _feed_reports(self, now: float) -> None:
-        links = list(self._changed.values())
-        self._changed = {}
-        if links:
-            self._reported.update({link.name: link for link in links})
-            self._feed(e.ClientLink6Up(links[0], tuple(links[1:])), now)
+    def _report(self, names: Iterable[str], now: float) -> None:
+        """Report those of these open interfaces whose addresses, lifetimes or DNS servers changed, in one event."""
+        ends = address_ends(now)
+        links = [_link_of(self._sockets[name].interface, ends, now) for name in names]
+        if changed := [link for link in links if self._reported.get(link.name) != link]:
+            self._reported.update({link.name: link for link in changed})
+            self._feed(e.ClientLink6Up(changed[0], tuple(changed[1:])), now)
 
     def _take_down(self, name: str, now: float) -> None:
         if name in self._sockets:
             self._close(name)
-        self._changed.pop(name, None)
         if self._reported.pop(name, None) is not None:
             self._feed(e.ClientLink6Down(name), now)
 
@@ -320,20 +298,26 @@ class Links6:
         port = self._sockets.pop(name)
         del self._intakes[name]
         self._close_watch(name)
-        self._unwatch(port.udp.fileno())
+        self._selector.unregister(port.udp)
         if port.frames is not None:
-            self._unwatch(port.frames.socket.fileno())
+            self._selector.unregister(port.frames.socket)
         port.close()
 
     def _close_watch(self, name: str) -> None:
         if name in self._router_watches:
             self._router_watches.pop(name).close()
 
-    def _watch(self, descriptor: int, callback: Callback) -> None:
-        self._selector.register(descriptor, selectors.EVENT_READ, callback)
 
-    def _unwatch(self, descriptor: int) -> None:
-        self._selector.unregister(descriptor)
+def _link_of(interface: Interface, ends: Ends, now: float) -> e.ClientLink6:
+    link_local = int.from_bytes(interface.link_local or b"", "big")
+    answers_at = name_server_addresses6(address for address, _ in interface.ipv6)
+    lifetimes: list[tuple[int, float, float]] = []
+    for address, _ in interface.ipv6:
+        preferred_until, valid_until = ends.get((interface.index, address), (now, now))
+        if preferred_until < math.inf:
+            lifetimes.append((address, preferred_until, valid_until))
+    mac = interface.mac or bytes(6)
+    return e.ClientLink6(interface.name, mac, link_local, interface.ipv6, answers_at, tuple(lifetimes))
 
 
 def _datagram(effect: SendDhcp6) -> bytes:

@@ -49,7 +49,7 @@ class RouteTable:
         for body in self._kernel.request(_RTM_GETROUTE, NLM_F_DUMP, query):
             family, length, table, protocol, _ = _ROUTE_INFO.unpack_from(body)
             if (family, table, protocol) == (socket.AF_INET6, _RT_TABLE_MAIN, PROTOCOL):
-                attributes = dict(read_attributes(body, _ROUTE_INFO.size))
+                attributes = read_attributes(body, _ROUTE_INFO.size)
                 if attributes.get(_RTA_PRIORITY) == _number(METRIC):
                     routes[int.from_bytes(attributes.get(_RTA_DST, b""), "big"), length] = _hop(attributes, 0)
         return routes
@@ -75,7 +75,7 @@ class RouteTable:
         except OSError:
             return None
         is_unicast = _ROUTE_INFO.unpack_from(body)[-1] == _RTN_UNICAST
-        return _hop(dict(read_attributes(body, _ROUTE_INFO.size)), address) if is_unicast else None
+        return _hop(read_attributes(body, _ROUTE_INFO.size), address) if is_unicast else None
 
     def close(self) -> None:
         """Close the netlink socket. The routes stay."""

@@ -21,6 +21,7 @@ from ..client_link import BATCH, MAX_DHCP_BYTES, MAX_REPLY_BYTES, enlarge_buffer
 from ..datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps
 from ..interfaces import Interface
 from ..server_port import bind_server_port
+from ..sockets import closed_on_error
 from .frame_sources import FrameSources
 
 # RFC 8415 7.1: All_DHCP_Relay_Agents_and_Servers, and All_DHCP_Servers.
@@ -54,12 +55,9 @@ class ServerSocket:
         self.oversized = 0
         self.frames: FrameSources | None = None
         self.udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        try:
+        with closed_on_error(self):
             self.frames = FrameSources(interface.name) if interface.mac else None
             self.shares_port = self._bind()
-        except OSError:
-            self.close()
-            raise
         self._descriptor = self.udp.fileno()
         self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _SOCKADDR.size, _RECEIVED_INFO.size)
         self._replies = SendQueue(self.udp, BATCH, MAX_REPLY_BYTES, _SOCKADDR.size, _SENT_CONTROL_BYTES)
