@@ -43,4 +43,4 @@ def test_a_lost_address_is_followed_within_its_network_or_reported(
      ("10.0.1.128/25", ["1.0.10"])],
 )  # fmt: skip
 def test_reverse_zones_end_on_an_octet(network: str, zones: list[str]) -> None:
-    assert reverse_zones([IPv4Network(network)]) == [f"{zone}.in-addr.arpa" for zone in zones]
+    assert reverse_zones(IPv4Network(network)) == [f"{zone}.in-addr.arpa" for zone in zones]

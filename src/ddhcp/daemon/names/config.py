@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...console.errors import StartError
 from ...console.optional_dependencies import lack
@@ -16,8 +16,10 @@ from ...dhcp import FqdnPolicy
 from ...settings import Settings, names, with_error_source
 from ...settings.text_files import decode
 from ..process.secret_files import creation_hint, read_secret
-from .ddns.reconciler import Updates
 from .ddns.tsig_key import TsigKey, parse_key
+
+if TYPE_CHECKING:
+    from .ddns.updates import DnsUpdates
 
 MAX_KEY_FILE_BYTES = 16384
 _MAKE_KEY = "tsig-keygen ddhcp"
@@ -57,7 +59,7 @@ class NamesConfig:
         ddns = DdnsConfig(servers, settings[names.DDNS_TTL], names.fqdn_policy(settings)) if servers else None
         return replace(self, domain=settings[names.DOMAIN], file_format=settings[names.FORMAT], ddns=ddns)
 
-    def dns_updates(self) -> Updates:
+    def dns_updates(self) -> DnsUpdates:
         """Create the DNS update client, if ``ddns`` is set. Raises :class:`StartError`."""
         assert self.ddns is not None
         if self.key_error is not None:

@@ -102,8 +102,6 @@ class NameService:
 
             self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop, self._warn, self._poller.notice_of)
             steps["dns"] = self._answers.server.serve
-            for fault in self._answers.absences:
-                self._warn(f"{fault}; DNS is answered there once one has")
         self._threads = {
             name: threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
             for name, step in steps.items()

@@ -44,7 +44,7 @@ def _addresses_of(name: str) -> list[str]:
     interface = get_interface(name)
     if interface is None:
         return []
-    return [str(IPv4Address(address)) for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
+    return [str(IPv4Address(address)) for address in interface.ipv4_addresses]
 
 
 def _own_or_successors(host: str, port: int) -> list[str]:

@@ -1,26 +1,20 @@
-"""The reverse DNS zones of a node's subnets."""
+"""The reverse DNS zones of a subnet."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network
 
 
-def reverse_zones(networks: Iterable[IPv4Network | IPv6Network]) -> list[str]:
-    """Return the reverse DNS zones of networks.
+def reverse_zones(network: IPv4Network | IPv6Network) -> list[str]:
+    """Return the reverse DNS zones of a network.
 
     Zones end on an octet: a /22 has four, and a /25 lies in one. In IPv6 they end on a hexadecimal digit.
     """
-    zones: dict[str, None] = {}
-    for network in networks:
-        if isinstance(network, IPv6Network):
-            digits = math.ceil(network.prefixlen / 4)
-            for each in network.subnets(new_prefix=4 * digits):
-                # An address's reverse name has 32 digits, each with a dot. Those of the host part are cut off.
-                zones[each.network_address.reverse_pointer[2 * (32 - digits) :]] = None
-            continue
-        octets = min(3, max(1, math.ceil(network.prefixlen / 8)))
-        for part in network.subnets(new_prefix=max(8 * octets, network.prefixlen)):
-            zones[".".join([*reversed(str(part.network_address).split(".")[:octets]), "in-addr.arpa"])] = None
-    return list(zones)
+    label_bits = 8 if network.version == 4 else 4
+    labels = math.ceil(network.prefixlen / label_bits)
+    if network.version == 4:
+        labels = min(3, max(1, labels))
+    host_labels = network.max_prefixlen // label_bits - labels  # cut off an address's reverse name
+    parts = network.subnets(new_prefix=max(label_bits * labels, network.prefixlen))
+    return [part.network_address.reverse_pointer.split(".", host_labels)[-1] for part in parts]

@@ -55,6 +55,8 @@ class DnsAnswers:
         self._own_name = exchange.server_name()
         self._domains: Domains | None = None  # at the latest survey that :meth:`publish` asked for
         self.server.follow_addresses()
+        for fault in self._listening.faults:
+            warn(f"{fault}; DNS is answered there once one has")
 
     def _follow_interfaces(self) -> None:
         """Adapt the sockets and this server's own DNS name to the machine's current addresses."""
@@ -82,14 +84,9 @@ class DnsAnswers:
             for address in interface_ipv6
         )
 
-    @property
-    def absences(self) -> list[str]:
-        """Which of the listen addresses this machine lacks, in words."""
-        return self._listening.faults
-
     def faults(self) -> list[str]:
         """Return why DNS is not answered at some of the listen addresses. Safe in any thread."""
-        return [*self.absences, *self.server.failures.values()]
+        return [*self._listening.faults, *self.server.failures.values()]
 
     def receive(self, peer: bytes, name: ServerName) -> None:
         """Accept a peer's own name. Runs on the event loop."""

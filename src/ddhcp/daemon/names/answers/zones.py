@@ -83,7 +83,7 @@ class Authority:
         # The forward zones and all their ancestors.
         self._above_zones = {zone[cut:] for zone in self._networks for cut in range(len(zone))}
         for network in networks:
-            for zone in reverse_zones([network]):
+            for zone in reverse_zones(network):
                 self._networks.setdefault(labels_of(zone), []).append(network)
 
     def zone_of(self, name: Labels) -> Labels | None:

@@ -154,15 +154,12 @@ class DnsClient:
     def _round_trip(self, request: dns.message.Message) -> dns.message.Message:
         if self._socket is not None:
             try:
-                return self._send(self._socket, request)
+                return dns.query.tcp(request, self._host, TIMEOUT_S, sock=self._socket)
             except (ConnectionError, EOFError):  # a server may close the connection at any time (RFC 7766 6.2.4)
                 self._disconnect()
         self._socket = socket.create_connection((self._host, self._port), TIMEOUT_S)
         self._socket.setblocking(False)
-        return self._send(self._socket, request)
-
-    def _send(self, connection: socket.socket, request: dns.message.Message) -> dns.message.Message:
-        return dns.query.tcp(request, self._host, TIMEOUT_S, sock=connection)
+        return dns.query.tcp(request, self._host, TIMEOUT_S, sock=self._socket)
 
     def _disconnect(self) -> None:
         if self._socket is not None:

@@ -12,13 +12,16 @@ import heapq
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import TYPE_CHECKING
 
 from ....dhcp import FqdnPolicy
 from ..leases import reach_of
 from ..table import MAX_NAMES, Name
 from .journal import Journal
 from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
+
+if TYPE_CHECKING:
+    from .updates import DnsUpdates
 
 MAX_REGISTRATIONS = 2 * MAX_NAMES  # in the journal; further names wait until removals have made room
 BATCH_SIZE = 200  # registrations per connection and journal commit
@@ -29,14 +32,6 @@ MAX_CONFLICT_RETRY_S = 600.0
 MIN_VERIFY_INTERVAL_S = 60.0
 VERIFIED_PER_S = 5  # on average: more names are verified less often
 NO_ZONE_ATTEMPTS = 10  # about five minutes, after which a removal from a missing zone counts as done
-
-
-class Updates(Protocol):
-    """The interface for adding and removing a client's DNS records; see :class:`~.updates.DnsUpdates`."""
-
-    def add(self, registration: Registration, *, is_dynamic: bool, sibling: Registration | None) -> None: ...
-    def remove(self, registration: Registration, *, sibling: Registration | None) -> None: ...
-    def close(self) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +63,7 @@ class Reconciler:
 
     def __init__(
         self,
-        updates: Updates,
+        updates: DnsUpdates,
         journal: Journal,
         policy: FqdnPolicy,
         on_conflict: Callable[[str, Registration], None],
