@@ -8,7 +8,7 @@ import random
 import pytest
 
 from ddhcp.daemon.cluster import lease_query
-from ddhcp.daemon.cluster.lease_query import MIN_PAUSE_S, LeaseQuery, QueryResult, Target
+from ddhcp.daemon.cluster.lease_query import MIN_PAUSE_S, NO_RESULT, LeaseQuery, QueryResult, Target
 from ddhcp.daemon.cluster.messages import UNKNOWN_S, Client, ClientsReply, ClientsRequest
 from ddhcp.daemon.cluster.requests import BURST, REQUESTS_PER_S, RoundTrips
 
@@ -51,7 +51,7 @@ class Nodes:
             for _, address, reported in due:
                 self.lease_query.handle_reply(address, reported, self.now)
             self.lease_query.run(self.now)
-        assert self.lease_query.result is not None
+        assert self.lease_query.result is not NO_RESULT
         return self.lease_query.result
 
 
@@ -155,7 +155,7 @@ def test_an_unused_result_expires() -> None:
     few = nodes(3, 5)
     few.round()
     few.lease_query.run(few.lease_query.deadline())
-    assert few.lease_query.result is None
+    assert few.lease_query.result is NO_RESULT
     assert few.lease_query.deadline() == math.inf
 
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import read_duid, read_prefix
-from ...core import Node, Pool
+from ...core import Node
 from ...core.ipv6.binding import Binding6
 from ...core.ipv6.holder import holds
 from ...core.ipv6.prefix import Prefix
@@ -49,22 +49,12 @@ class ClientList:
     A slot is the number under which the lease table keeps an IPv6 address or prefix.
     """
 
-    def __init__(
-        self, node: Node, pool: Pool, leases: LeaseList, cluster: ClusterDispatcher, *, ipv6: bool = False
-    ) -> None:
+    def __init__(self, node: Node, leases: LeaseList, cluster: ClusterDispatcher, *, ipv6: bool) -> None:
         self._ipv6 = ipv6
         self._node = node
-        self._pool = pool
         self._leases = leases
         self._cluster = cluster
         self._lease_query = cluster.lease_query6 if ipv6 else cluster.lease_query
-
-    def first_page(
-        self, limit: int, now: float, *, count_only: bool, wants_ended: bool
-    ) -> replies.Leases | Deferred[replies.Leases]:
-        """Query the peers, and return the first ``limit`` clients once they have replied or timed out."""
-        asked = self.ask_peers(now, wants_ended=wants_ended)
-        return asked.map(lambda at: self.page(0, limit, at, count_only=count_only)).unwrapped()
 
     def ask_peers(self, now: float, *, wants_ended: bool = True) -> Deferred[float]:
         """Query the peers, and return the time at which they have replied or timed out."""
@@ -171,8 +161,7 @@ class ClientList:
         own_leases, next_own = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
         reports, next_reported = self._reports(first, limit)
         # A node that declines to share its leases must not have them listed through their replicas either.
-        result = self._lease_query.result
-        private = {node for node, why in result.missing.items() if why == "private"} if result is not None else set()
+        private = {node for node, why in self._lease_query.result.missing.items() if why == "private"}
         if private:
             reports = [reported for reported in reports if self._owner(reported, now) not in private]
         replicas, next_replica = self._replicas(first, limit, private, now)
@@ -196,8 +185,7 @@ class ClientList:
 
     def _reports(self, first: int, limit: int) -> tuple[Sequence[ReportedLease], int | None]:
         """Return up to ``limit`` of the leases that the peers have reported, and the next address."""
-        result = self._lease_query.result
-        reports = result.clients if result is not None else ()
+        reports = self._lease_query.result.clients
         start = bisect_left(reports, first, key=lambda reported: reported.client.address)
         end = start + limit
         return reports[start:end], reports[end].client.address if end < len(reports) else None
@@ -266,7 +254,7 @@ class ClientList:
         if called_host is not None:
             lease.hostname = called_host.hostnames[0]  # a report has the reserved name instead
         return lease_row(
-            lease, self._pool, now, name=name, seen=seen, owner=owner, inspect=inspect,
+            lease, self._node.subnets.pool, now, name=name, seen=seen, owner=owner, inspect=inspect,
             client_end=self._client_end(source, now), called_host=called_host,
             is_denied=bool(self._node.clients.denial_of_lease(lease)),
         )  # fmt: skip
@@ -282,8 +270,7 @@ class ClientList:
 
     def _owner(self, client: ReportedLease, now: float) -> NodeIdentity:
         """Return the owner of a reported lease. A node also reports the leases that it renews for their owner."""
-        result = self._lease_query.result
-        missing = result.missing if result is not None else {}
+        missing = self._lease_query.result.missing
         was_forwarded = bool(client.client.at) and self._node.inspect.is_mesh_node
         if not missing and not was_forwarded:
             return client.source
@@ -301,9 +288,8 @@ class ClientList:
 
     def _nodes(self, now: float) -> replies.QueriedNodes:
         """Summarise the lease query: peers asked, pending and unresponsive."""
-        result = self._lease_query.result
         name_of = self._node.inspect.name_of
-        missing = result.missing if result is not None else {}
+        missing = self._lease_query.result.missing
         silent = {address for address, why in missing.items() if why == "silent"}
         peers = self._node.inspect.known_peers(now) if silent else []
         awaited = {peer.address for peer in peers if peer.state != "down"}
@@ -316,7 +302,7 @@ class ClientList:
             ],
             "missing_left_out": max(0, len(missing) - MAX_NAMED),
             "taken_over": len(silent - awaited),  # silent, but declared down or retired
-            "too_many_clients": result is not None and result.is_truncated,
+            "too_many_clients": self._lease_query.result.is_truncated,
         }
 
 

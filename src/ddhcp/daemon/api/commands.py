@@ -33,11 +33,11 @@ from ...primitives.identifiers import Address
 from ...settings.addresses import read_ipv4
 from ..cluster.dispatcher import ClusterDispatcher
 from ..health.status import Health
-from ..health.subnets import subnet_rows
+from ..health.subnets import subnet6_rows, subnet_rows
 from ..host_names import HostNames
 from ..logs.recent import RecentEvents
 from ..rows import ETHERNET_SIZE, address_text, block_row, parse_mac
-from ..runtime.deferred import Deferred
+from ..runtime.deferred import Deferred, settled
 from .alert_command import send_test_alert
 from .arguments import (
     Answer,
@@ -151,20 +151,14 @@ class Api:
 
     @cached_property
     def _leases_of_node(self) -> LeaseList:
-        return LeaseList(self._node, self._pool, self.host_names, self._clock, self._hosts.label_of_lease)
+        return LeaseList(self._node, self.host_names, self._clock, self._hosts.label_of_lease)
 
     @cached_property
-    def clients(self) -> ClientList:
-        """The clients of all nodes."""
+    def _clients(self) -> dict[bool, ClientList]:
+        """The clients of all nodes, by whether they are those of DHCPv6."""
         from .client_list import ClientList
 
-        return ClientList(self._node, self._pool, self._leases_of_node, self.cluster)
-
-    @cached_property
-    def _clients6(self) -> ClientList:
-        from .client_list import ClientList
-
-        return ClientList(self._node, self._pool, self._leases_of_node, self.cluster, ipv6=True)
+        return {ipv6: ClientList(self._node, self._leases_of_node, self.cluster, ipv6=ipv6) for ipv6 in (False, True)}
 
     @cached_property
     def _latest(self) -> dict[bool, LatestLeases]:
@@ -188,7 +182,7 @@ class Api:
     def _config(self) -> ConfigCommands:
         from .config_commands import ConfigCommands
 
-        clients = (self.clients, self._clients6)
+        clients = list(self._clients.values())
         return ConfigCommands(self._node, self.host.shared_config, self.cluster, clients, self._clock)
 
     @cached_property
@@ -236,12 +230,7 @@ class Api:
         node = self._node
         now = self._clock()
         redundancy = {network: each.as_json(now) for network, each in self.health.subnets.judgements(now).items()}
-        rows6 = []
-        if self._has_ipv6:
-            from ..health.subnets6 import subnet6_rows
-
-            rows6 = subnet6_rows(node, redundancy, now)
-        return {"subnets": subnet_rows(node, redundancy, now), "subnets6": rows6}
+        return {"subnets": subnet_rows(node, redundancy, now), "subnets6": subnet6_rows(node, redundancy, now)}
 
     def _blocks(self, arguments: Arguments) -> replies.Blocks:
         first = int_argument(arguments, "after", default=0, maximum=self._pool.index_limit)
@@ -288,7 +277,7 @@ class Api:
             "next": census.next_index,
         }
 
-    def _leases(self, arguments: Arguments) -> replies.Leases | Deferred[replies.Leases]:
+    def _leases(self, arguments: Arguments) -> Deferred[replies.Leases]:
         """List the leases of this node or of all nodes. In the latter case the first page queries the peers."""
         ipv6 = asks_for_ipv6(arguments)
 
@@ -297,37 +286,36 @@ class Api:
                 found["family"] = 6
             return self._hosts.with_labels(found)
 
-        page = self._lease_page(arguments, ipv6=ipv6)
-        return page.map(completed) if isinstance(page, Deferred) else completed(page)
+        return self._lease_page(arguments, ipv6=ipv6).map(completed)
 
-    def _lease_page(self, arguments: Arguments, *, ipv6: bool) -> replies.Leases | Deferred[replies.Leases]:
+    def _lease_page(self, arguments: Arguments, *, ipv6: bool) -> Deferred[replies.Leases]:
         first = cursor_argument(arguments)
         limit = arguments["limit"]
         if arguments["everywhere"]:
             if any(arguments.get(name) for name in ("search", "state", "copies")):
                 raise RequestError('"everywhere" returns all leases and takes no filter')
-            clients = self._clients6 if ipv6 else self.clients
+            clients = self._clients[ipv6]
             now = self._clock()
             count_only = arguments["count"]
             if first:  # a later page, which continues from the peers' earlier replies
                 about = arguments["about"]
                 last = read_prefix(arguments["up_to"]) if ipv6 else None
                 up_to = None if last is None else int(last.network_address)
-                return clients.page(first, limit, now, count_only=count_only, about=about, up_to=up_to)
-            return clients.first_page(limit, now, count_only=count_only, wants_ended=arguments["fetch_ended"])
+                return settled(clients.page(first, limit, now, count_only=count_only, about=about, up_to=up_to))
+            answered = clients.ask_peers(now, wants_ended=arguments["fetch_ended"])
+            return answered.map(lambda at: clients.page(0, limit, at, count_only=count_only))
         search = arguments["search"]
         state = arguments.get("state", "")
         copies = arguments["copies"]
         rows, following = self._leases_of_node.page(first, limit, search=search, state=state, copies=copies, ipv6=ipv6)
-        return {"leases": rows, "next": cursor_text(following)}
+        return settled({"leases": rows, "next": cursor_text(following)})
 
     def _refused(self, arguments: Arguments) -> replies.Refused:
         from .free_address import FreeAddresses
         from .refused import list_refused
 
-        free = FreeAddresses(
-            self._node, self.host.shared_config.effective.settings, self.clients, self.cluster.evidence
-        )
+        settings = self.host.shared_config.effective.settings
+        free = FreeAddresses(self._node, settings, self._clients[False], self.cluster.evidence)
         return list_refused(self._node, free, arguments, self._clock())
 
     def _explain(self, arguments: Arguments) -> replies.LocalExplanation:
@@ -386,7 +374,7 @@ class Api:
             explained = with_denial(explained, self._node, lease.chaddr, lease)
             if self._has_ipv6:
                 explained = self._explainer6.with_holder(explained, lease.chaddr)
-        running, _ = self.clients.running(address, 1, now) if address in self._pool else ([], None)
+        running, _ = self._clients[False].running(address, 1, now) if address in self._pool else ([], None)
         if running and running[0].address == address:
             explained["because"] = self._pending_move(running[0], now) + explained["because"]
             if options := given_options(self._node, running[0]):

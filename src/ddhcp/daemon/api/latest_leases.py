@@ -72,8 +72,7 @@ class LatestLeases:
 
     def _servers(self) -> list[NodeIdentity]:
         """Return this server and its partners, except those that have declined to list their leases."""
-        result = self._lease_query.result
-        missing = result.missing if result is not None else {}
+        missing = self._lease_query.result.missing
         return [NO_PEER, *(each for each in self._node.subnets.reach.partners if missing.get(each) != "private")]
 
     def _choose(self, sightings: Mapping[Address, Sighting]) -> list[Address]:

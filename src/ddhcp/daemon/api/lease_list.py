@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ...control_protocol import client_ids
-from ...core import Node, Pool
+from ...core import Node
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...primitives.identifiers import NO_PEER
@@ -27,49 +27,42 @@ class LeaseList:
     def __init__(
         self,
         node: Node,
-        pool: Pool,
         names: Callable[[], HostNames],
         clock: Callable[[], float],
         label_of: Callable[[client_ids.Row], str | None],
     ) -> None:
         self._node = node
         self._label_of = label_of
-        self._pool = pool
         self._clock = clock
         self.names = names
 
-    def row(self, lease: StoredLease) -> replies.AnyLease:
-        """Convert one of this node's own leases to an API row."""
-        return self._rows([lease], is_replica=False)[0]
+    def row(self, lease: StoredLease, *, is_replica: bool = False) -> replies.AnyLease:
+        """Convert a lease to an API row.
+
+        The row of a replica names the block's owner. That of an own lease says where its client was last seen.
+        """
+        inspect = self._node.inspect
+        pool = self._node.subnets.pool
+        names = self.names()
+        now = self._clock()
+        block = inspect.block(pool.index_of(lease.address), now) if is_replica else None
+        owner = block.owner_address if block is not None else NO_PEER
+        last_seen = inspect.sighting(lease.address) if not is_replica else None
+        return lease_row(
+            lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect,
+            client_end=inspect.client_end(lease, now), called_host=names.called_host(lease),
+            is_denied=bool(self._node.clients.denial_of_lease(lease)),
+        )  # fmt: skip
 
     def placed_row(self, lease: StoredLease) -> replies.AnyLease:
         """Convert an own lease or a replica to an API row that says where its client was last seen."""
         row = self.row(lease)
         if self._node.inspect.lease(lease.address) is None:
-            (replica,) = self._rows([lease], is_replica=True)
+            replica = self.row(lease, is_replica=True)
             row["lessor"] = replica["lessor"]
             row["lessor_name"] = replica["lessor_name"]
         row["label"] = self._label_of(row)
         return row
-
-    def _rows(self, leases: list[StoredLease], *, is_replica: bool) -> list[replies.AnyLease]:
-        inspect = self._node.inspect
-        pool = self._pool
-        names = self.names()
-        now = self._clock()
-        rows = []
-        for lease in leases:
-            # The row of a replica names the block's owner. That of an own lease says where its client was last seen.
-            block = inspect.block(pool.index_of(lease.address), now) if is_replica else None
-            owner = block.owner_address if block is not None else NO_PEER
-            last_seen = inspect.sighting(lease.address) if not is_replica else None
-            row = lease_row(
-                lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect,
-                client_end=inspect.client_end(lease, now), called_host=names.called_host(lease),
-                is_denied=bool(self._node.clients.denial_of_lease(lease)),
-            )  # fmt: skip
-            rows.append(row)
-        return rows
 
     def page(
         self, first: int, limit: int, *, search: str, state: str, copies: bool, ipv6: bool = False
@@ -83,7 +76,7 @@ class LeaseList:
             return has_state and (has_text is None or has_text(lease))
 
         leases, following = self._node.inspect.leases(first, limit, is_wanted, copies=copies, ipv6=ipv6)
-        return self._rows(leases, is_replica=copies), following
+        return [self.row(lease, is_replica=copies) for lease in leases], following
 
     def _searcher(self, text: str) -> Callable[[StoredLease], bool]:
         """Return a test of whether a lease matches the search ``text``.
@@ -98,7 +91,7 @@ class LeaseList:
 
         def has_text(lease: StoredLease) -> bool:
             if lease.address < FIRST_SLOT:
-                row = with_vendor(ipv4_fields(lease, self._pool))
+                row = with_vendor(ipv4_fields(lease, self._node.subnets.pool))
             else:
                 row = with_vendor(binding_fields(self._node.inspect.slots.binding(lease)))
             row["hostname"] = hostname_text(names.of(lease))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from ...core import Node
@@ -41,16 +41,11 @@ class OptionCommands:
 
     def show(self, arguments: Arguments) -> replies.Options:
         """Return the options that the clients of each network get."""
-        options = self._node.options()
-        networks6 = []
-        if self._node.config.policy.subnets6:
-            from ..health.subnets6 import option_rows
-
-            networks6 = option_rows(self._node, self._clock())
+        options6 = self._node.subnets.reach.options6
         return {
             "lease_time_s": self._node.lease_time_s,
             "lease_times": {str(network): seconds for network, seconds in self._node.subnets.lease_times().items()},
-            "options": [{"code": code, "value": value.hex()} for code, value in sorted(options.items())],
+            "options": _rows(self._node.options()),
             "networks": [
                 {
                     "interface": network_view.interface,
@@ -62,7 +57,14 @@ class OptionCommands:
                 }
                 for network_view in self._node.client_networks()
             ],
-            "networks6": networks6,
+            "networks6": [  # before classes and reservations apply
+                {
+                    "network": str(view.subnet.network),
+                    "lease_time_s": view.lease_time_s,
+                    "options": _rows(options6(view.reach)),
+                }
+                for view in self._node.subnets.ipv6.views(self._clock())
+            ],
         }
 
     def _source(self, code: int) -> str:
@@ -92,3 +94,7 @@ class OptionCommands:
     def remove_option(self, arguments: Arguments) -> replies.Options:
         """Remove an option on this node, until a restart or an edit of that option."""
         return self._change_option(e.RemoveOption(arguments["code"]), arguments)
+
+
+def _rows(options: Mapping[int, bytes]) -> list[replies.Option]:
+    return [{"code": code, "value": value.hex()} for code, value in sorted(options.items())]

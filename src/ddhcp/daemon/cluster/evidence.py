@@ -168,7 +168,7 @@ class Evidence:
         self._unready_since: dict[str, float] = {}  # by network
         self._trial_answers: dict[Link, tuple[float, list[Answer]]] = {}  # of the last trial, with its start
         self._with_router: set[str] = set()  # the interfaces on which a router answered in the last trial
-        self._running_trial: Deferred[Trial] | None = None  # while it runs
+        self._last_trial: Deferred[Trial] | None = None
         self._trials_by_peer: OrderedDict[NodeIdentity, _RequestedTrial] = OrderedDict()
         # the peers that asked for a trial, but not yet for the report after it
         self._awaiting_report: set[NodeIdentity] = set()
@@ -458,8 +458,8 @@ class Evidence:
 
     def _run_trial(self, now: float) -> Deferred[Trial]:
         """Ask on each link as a client would, and ask the clients' DNS servers. Concurrent callers share one trial."""
-        if self._running_trial is not None:
-            return self._running_trial
+        if self._last_trial is not None and not self._last_trial.is_settled:
+            return self._last_trial
         served = [subnet for subnet in self._leasing_subnets() if subnet.is_served]
         reach = self._node.subnets.reach
         options = {subnet.network: reach.told(subnet) for subnet in served}  # the routers and DNS servers of clients
@@ -488,14 +488,10 @@ class Evidence:
             conflicts = [Conflict(*own, mac) for own, mac in results.conflicts.items()]
             return Trial(offered, asked, self.problems(), tried_routers, conflicts)
 
-        def end(outcome: Trial | Exception) -> None:
-            self._running_trial = None
-
         # Peers that are no partners mean a mesh, whose nodes may share an address on purpose.
         is_on_lan = reach.has_partners or not self._node.inspect.peers(now)
         examination = Examination(
             list(links), list(resolvers), routers, seeks_conflicts=is_on_lan, partners=self._partner_addresses(now)
         )
-        trial = self._running_trial = self.examine(examination).map(conclude)
-        trial.then(end)
-        return trial
+        self._last_trial = self.examine(examination).map(conclude)
+        return self._last_trial

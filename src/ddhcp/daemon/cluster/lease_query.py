@@ -68,6 +68,9 @@ class QueryResult:
     is_truncated: bool = False
 
 
+NO_RESULT: Final = QueryResult(-math.inf)
+
+
 class LeaseQuery:
     """Queries all nodes for leases. ``targets(now)`` lists the peers; ``send(address, request)`` sends a request.
 
@@ -82,7 +85,7 @@ class LeaseQuery:
         self._ipv6 = ipv6
         self._targets = targets
         self._send = send
-        self.result: QueryResult | None = None
+        self.result = NO_RESULT
         self.nodes = 0  # queried in this round
         self._began_at = -math.inf
         self._version = 0
@@ -111,7 +114,7 @@ class LeaseQuery:
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to send or retry lease queries; infinity if never."""
-        forget_at = self._requested_at + RESULT_TTL_S if self.result is not None else math.inf
+        forget_at = self._requested_at + RESULT_TTL_S if self.result is not NO_RESULT else math.inf
         return min(self._requests.deadline(), forget_at)
 
     def refresh(self, now: float, version: int = 0, *, wants_ended: bool = True) -> None:
@@ -125,7 +128,7 @@ class LeaseQuery:
             self._ended_requested_at = now
             if not self._wants_ended:
                 self._abandon_round()
-        is_quick = self.result is None or len(self.result.clients) <= QUICK_CLIENTS
+        is_quick = len(self.result.clients) <= QUICK_CLIENTS
         may_skip_pause = is_quick and version != self._version
         is_pausing = now < self._paused_until and not may_skip_pause
         if self._open or is_pausing:
@@ -166,7 +169,7 @@ class LeaseQuery:
         """Remove an ended lease from the result at once. The next round of queries would take seconds."""
         self._clients.pop(address, None)
         self._ended.discard(address)
-        if self.result is not None:
+        if self.result.clients:
             others = tuple(lease for lease in self.result.clients if lease.client.address != address)
             self.result = replace(self.result, clients=others)
 
@@ -178,7 +181,7 @@ class LeaseQuery:
     def run(self, now: float) -> None:
         """Retry overdue lease queries and give up on unreachable nodes."""
         if now >= self._requested_at + RESULT_TTL_S:
-            self.result = None
+            self.result = NO_RESULT
         self._requests.run(now)
         self._publish_if_ready(now)
 
@@ -237,7 +240,7 @@ class LeaseQuery:
         silent = self._silent | self._open.keys()
         # Whoever has asked for the ended leases may still be reading the result, page by page.
         keeps_ended = not self._wants_ended and self._began_at < self._ended_requested_at + RESULT_TTL_S
-        if (silent or keeps_ended) and self.result is not None:
+        if silent or keeps_ended:
             for reply in self.result.clients:
                 if reply.source in silent or (keeps_ended and reply.client.state in ENDED_STATES):
                     self._add_lease(reply)

@@ -55,19 +55,14 @@ class Check:
         self._redundancy = redundancy
         self._own_findings = own_findings
         self._clock = clock
-        self._running: Deferred[replies.Check] | None = None
+        self._latest: Deferred[replies.Check] | None = None
         self.found: list[Finding] = []  # by the last check
 
     def run(self) -> Deferred[replies.Check]:
         """Return the answer to ``check``. While a check runs, further callers get the answer of that check."""
-        running = self._running
-        if running is None:
-            running = self._running = self._start()
-            running.then(self._end)
-        return running
-
-    def _end(self, outcome: replies.Check | Exception) -> None:
-        self._running = None
+        if self._latest is None or self._latest.is_settled:
+            self._latest = self._start()
+        return self._latest
 
     def _start(self) -> Deferred[replies.Check]:
         """Take the three steps of a check. Each begins when the replies of the step before have arrived."""

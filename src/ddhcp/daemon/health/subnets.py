@@ -92,6 +92,31 @@ def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], 
     ]
 
 
+def subnet6_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], now: float) -> list[replies.Subnet6]:
+    """Return one API row per IPv6 subnet, with its prefix pools."""
+    available = node.subnets.supply.counter(now)
+    return [
+        {
+            "name": view.subnet.name,
+            "network": str(view.subnet.network),
+            "ranges": list(map(str, view.subnet.ranges)),
+            **usage_fields(view.addresses, available(view.addresses)),
+            "prefix_pools": [
+                {"prefix": str(pool.prefix), "length": pool.length, **usage_fields(room, available(room))}
+                for pool, room in sorted(view.prefix_pools, key=lambda each: each[0].prefix.first)
+            ],
+            "reservations": view.reservations,
+            "lease_time_s": view.lease_time_s,
+            "dns_servers": node.subnets.reach.told(view.reach).dns_servers,
+            "interfaces": list(view.reach.links),
+            "relays": list(map(str, view.subnet.relays)),
+            "servers": [node_name(node, address) for address in view.servers],
+            "redundancy": redundancy[str(view.subnet.network)],
+        }
+        for view in node.subnets.ipv6.views(now)
+    ]
+
+
 def usage_fields(room: Room, available: int) -> replies.Usage:
     """Return the size and use of pools in the API's format."""
     return {

@@ -16,6 +16,11 @@ class Deferred(Generic[T]):
         self._callbacks: list[Callable[[T | Exception], None]] = []
         self._outcome: tuple[T | Exception] | None = None  # in a tuple, because the value itself may be None
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether the value or exception has arrived."""
+        return self._outcome is not None
+
     def then(self, done: Callable[[T | Exception], None]) -> None:
         """Call ``done`` with the deferred value or exception; immediately if it has already arrived."""
         if self._outcome is None:

@@ -58,9 +58,7 @@ def option_text_of(value: object) -> str:
 
 def list_text_of(value: object) -> str:
     """Like :func:`text_of`, for a list. TOML is used if an item would be split at a comma."""
-    items = value if isinstance(value, list) else [value]
-    is_ambiguous = any(isinstance(item, str) and "," in item for item in items)
-    return toml(value) if is_ambiguous else text_of(value)
+    return toml(value) if isinstance(value, str) and "," in value else text_of(value)
 
 
 def _is_plain(value: object) -> bool:
