@@ -105,6 +105,12 @@ class HostNetwork:
         return next((address for interface, address in self._all if interface == name), None)
 
 
+def guess_network(first: IPv4Address, last: IPv4Address) -> IPv4Network:
+    """Return the /24 around a range whose subnet mask is unknown, or a wider network if the range needs one."""
+    common_bits = 32 - (int(first) ^ int(last)).bit_length()
+    return IPv4Network((first, min(24, common_bits)), strict=False)
+
+
 def matches_interface(name: str, patterns: list[str]) -> bool:
     """Return whether a list of the old server's interfaces, which may have wildcards, includes this one."""
     return any(fnmatchcase(name, pattern) for pattern in patterns)

@@ -152,6 +152,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
     files = list(map(Path, given.files))
     captures = list(filter(is_capture, files))
     host_network = _host_network(given)
+    overrides = _overrides(given)
     model = ImportModel(progress=progress.update)
     model.dhcp6.is_wanted = not isinstance(given.network, IPv4Network)
     has_settings = read_all([each for each in files if each not in captures], model, host_network, time.time())
@@ -159,14 +160,14 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
     generated = None
     with progress.waiting("checking the configuration"):
         if has_settings and not given.keep_config:
-            generated = write(model, host_network, _overrides(given))
+            generated = write(model, host_network, overrides)
             settings = parse(generated.configuration.encode(), str(given.output))
         elif given.output.exists() or given.keep_config:
             settings = load(given.output)
         else:
             raise _no_configuration(given.output, has_leases=bool(lease_count), has_captures=bool(captures))
         config = with_leased_prefixes(_config(settings), model.dhcp6.leases.values())
-    server = NewServer(settings, config.policy, host_network, _overrides(given).client_interfaces)
+    server = NewServer(settings, config.policy, host_network, overrides.client_interfaces)
     result = Result(model, config, server, given.output, is_converted=generated is not None)
     if captures:
         result.comparison = compare(captures, config, server, model, given.network)
@@ -178,7 +179,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
         _save(given, generated)
     report_leases6(model, config, time.time())
     if lease_count and not given.dry_run and result.comparison is None:  # during a comparison the old server still runs
-        result.store = _store_path(settings, config, given.output, _absolute_path(given.store))
+        result.store = _store_path(settings, config, given.output, overrides.store)
         result.is_service_store = result.store == service_store(given.output.stem)
         with progress.waiting(f"writing {lease_count} leases"):
             result.counts = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, result.store)
@@ -214,7 +215,7 @@ def _overrides(given: argparse.Namespace) -> Overrides:
         tuple(filter(None, given.client_interface)),
         given.server_interface,
         given.network,
-        _absolute_path(given.store),
+        given.store and str(Path(given.store).absolute()),
         str(_key_path(given)),
     )
 
@@ -223,10 +224,6 @@ def _open_private(path: str, flags: int) -> int:
     descriptor = os.open(path, flags, 0o600)
     os.fchmod(descriptor, 0o600)  # an existing file may have a wider mode
     return descriptor
-
-
-def _absolute_path(path: str) -> str:
-    return str(Path(path).absolute()) if path else ""
 
 
 def _key_path(given: argparse.Namespace) -> Path:

@@ -16,6 +16,7 @@ from ..dhcp import OPTIONS, Kind, format_option, kind_of, option_name, unambiguo
 from ..settings.option_match import ANY, ANY_BYTE
 from ..settings.options import option_key
 from .conditions import Atom, Test
+from .ipv6.lifetimes import Lifetimes
 from .options import LISTS, NUMBERS
 from .rules import (
     BOOT_FILE,
@@ -34,6 +35,7 @@ from .rules import (
 _UNITS = (("w", 604800), ("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
 _MAX_TEXT = 254  # bytes of a boot file or server name
 Table = dict[str, Any]
+Times = LeaseTimes | Lifetimes
 
 
 def duration(seconds: int) -> str:
@@ -83,20 +85,23 @@ def profile_table(
 
 def _times(times: LeaseTimes, inherited: Collection[LeaseTimes]) -> Table:
     """Convert lease time, minimum, maximum, T1 and T2 to TOML, omitting those that are inherited correctly."""
-    lease_s, min_s, max_s, renew_s, rebind_s = times
+    lease_s, min_s, max_s, _, _ = times
     table = {"lease-time": lease_s}
     if {each.min_s for each in inherited} != {min_s}:
         table["min-lease-time"] = min_s
     if max_s > lease_s or any(each.max_s > lease_s for each in inherited):
         table["max-lease-time"] = max_s
-    # T1 and T2 are written as a pair, also to override inherited timers. A missing one gets the default of RFC 2131.
-    if rebind_s is None and (renew_s or any(each.rebind_s or each.renew_s for each in inherited)):
-        rebind_s = min(lease_s - 1, max(lease_s * 7 // 8, (renew_s or 0) + 1))
-    if renew_s is None and rebind_s:
-        renew_s = min(lease_s // 2, rebind_s - 1)
-    if renew_s and rebind_s and renew_s < rebind_s:
-        table |= {"renewal-time": renew_s, "rebinding-time": rebind_s}
+    table |= timers(times, inherited, lease_s, lease_s // 2, lease_s * 7 // 8)  # the defaults of RFC 2131
     return {key: duration(seconds) for key, seconds in table.items()}
+
+
+def timers(times: Times, inherited: Collection[Times], lease_s: int, usual_t1_s: int, usual_t2_s: int) -> Table:
+    """Return T1 and T2 in seconds, as a pair, also to override inherited timers. A missing one gets its usual value."""
+    if not any(each.renew_s or each.rebind_s for each in (times, *inherited)):
+        return {}
+    rebind_s = times.rebind_s or min(lease_s - 1, max(usual_t2_s, (times.renew_s or 0) + 1))
+    renew_s = times.renew_s or min(usual_t1_s, rebind_s - 1)
+    return {"renewal-time": renew_s, "rebinding-time": rebind_s} if 0 < renew_s < rebind_s else {}
 
 
 def option_value(code: int, data: bytes) -> object:

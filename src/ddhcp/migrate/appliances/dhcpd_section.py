@@ -19,6 +19,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ...dhcp import constants as c
 from ..conditions import ALWAYS, DECLARED, KNOWN, Atom, Condition, Test, all_of, any_of, negate
+from ..host_network import guess_network
 from ..kea.options import octets
 from ..model import Host, Pool, Range, Subnet
 from ..report import Severity
@@ -42,7 +43,6 @@ _SWITCHES = {
     "nonak": ("a denied client may now get a DHCPNAK", Severity.OPTIONS),
     "ignorebootp": ("ddhcp answers BOOTP clients that have a reservation", Severity.OPTIONS),
 }
-_USUAL_PREFIX = 24
 
 
 class DhcpdSection:
@@ -123,11 +123,7 @@ class DhcpdSection:
     def _guess_network(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
         """If the file lacks an interface's address, guess its network from the range, and report the guess."""
         first, last = _range(record)
-        network = self._context.host_network.network_of(first, last)
-        if network is None:
-            common_bits = 32 - (int(first) ^ int(last)).bit_length()
-            length = min(_USUAL_PREFIX, common_bits)
-            network = IPv4Network((first, length), strict=False)
+        network = self._context.host_network.network_of(first, last) or guess_network(first, last)
         cause = (
             "the file lacks the interface's address, so the subnet mask is a guess, and the default router, DNS "
             'servers and domain may be missing; import an unchanged backup of the area "All"'

@@ -140,10 +140,9 @@ def _value(text: str, network: Network | None) -> bytes:
 
 def _part(found: re.Match[str], network: Network | None) -> bytes:
     """Encode one match of ``_PART``. Of the variables, only the network's gateway is known at import time."""
-    if found.lastgroup is None:
+    if (kind := found.lastgroup) is None:
         raise ValueError("expected 0x and hexadecimal bytes, or a value in single quotes")
-    kind = found.lastgroup
-    text = found[found.lastgroup]
+    text = found[kind]
     if kind == "hex":
         return hexadecimal(text)
     if kind == "variable":

@@ -92,9 +92,7 @@ def _table(parent: dict[str, Any], key: str) -> dict[str, Any]:
 def _strings(value: object) -> list[str]:
     if isinstance(value, list):
         return list(map(str, value))
-    if value:
-        return [str(value)]
-    return []
+    return [str(value)] if value else []
 
 
 def _location(text: str, name: str, path: str) -> Location:

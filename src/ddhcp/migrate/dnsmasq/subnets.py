@@ -15,7 +15,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ...dhcp import constants as c
 from ..conditions import ALWAYS, Atom, Condition, Test
-from ..host_network import HostNetwork
+from ..host_network import HostNetwork, guess_network
 from ..model import ImportModel, Pool, Subnet
 from ..report import Location, Severity
 from ..rules import (
@@ -140,8 +140,7 @@ class SubnetBuilder:
         known = dhcp_range.network or self._host_network.network_of(dhcp_range.first, last)
         if known is not None:
             return known
-        common_bits = 32 - (int(dhcp_range.first) ^ int(last)).bit_length()
-        network = IPv4Network((dhcp_range.first, min(24, common_bits)), strict=False)
+        network = guess_network(dhcp_range.first, last)
         self._model.note(dhcp_range.location, network, "the subnet mask is a guess; pass --address ADDRESS/LENGTH")
         return network
 
@@ -175,13 +174,8 @@ class SubnetBuilder:
             [(interface, ALWAYS), *((tag, pool) for each, pool in pools for tag in each.sets)]
         )
         for each in ranges:
-            subnet.pools.append(
-                Pool(
-                    each.location,
-                    [(each.first, each.last)] if each.last else [],
-                    matches(each.requires, tags_before_range),
-                )
-            )
+            spans = [(each.first, each.last)] if each.last else []
+            subnet.pools.append(Pool(each.location, spans, matches(each.requires, tags_before_range)))
         own_roles = (c.OPT_ROUTER, c.OPT_DNS) if service.has_dns else (c.OPT_ROUTER,)
         defaults = [Rule(code, OWN_ADDRESS.packed) for code in own_roles]
         defaults.append(Rule(c.OPT_BROADCAST, subnet.network[-1].packed))

@@ -143,12 +143,7 @@ class SubnetBuilder6:
         first_interface = addresses[0][0] if addresses else named_interface
         if self._can_follow(template, first_interface):
             names = dict.fromkeys(name for name, _ in addresses) or [template.constructor]
-            prefixes = {
-                self._representative_prefix(
-                    interface, [each for name, each in addresses if name == interface]
-                ): interface
-                for interface in names
-            }
+            prefixes = {self._representative_prefix(interface, addresses): interface for interface in names}
         else:
             prefixes = {_link_of(each): name for name, each in addresses if each.network.prefixlen <= LINK_BITS}
         ranges = []
@@ -169,13 +164,13 @@ class SubnetBuilder6:
         has_wider_prefix = any(address.network.prefixlen < LINK_BITS for address in addresses)
         return bool(interface) and template.length == LINK_BITS and not has_fixed_range and not has_wider_prefix
 
-    def _representative_prefix(self, interface: str, addresses: list[IPv6Interface]) -> IPv6Network:
+    def _representative_prefix(self, interface: str, addresses: list[tuple[str, IPv6Interface]]) -> IPv6Network:
         """Choose and record the network that stands for all prefixes of an interface, unless one is recorded."""
         for network in self._follows:
             if self._interfaces.get(network) == interface:
                 return network
-        prefixes = list(dict.fromkeys(each.network for each in addresses if each.network.prefixlen == LINK_BITS))
-        prefixes = sorted(prefixes) or [stand_in(len(self._follows))]
+        networks = {each.network for name, each in addresses if name == interface}
+        prefixes = sorted(each for each in networks if each.prefixlen == LINK_BITS) or [stand_in(len(self._follows))]
         self._follows[prefixes[0]] = prefixes
         return prefixes[0]
 
@@ -294,11 +289,9 @@ class SubnetBuilder6:
         """Return the DNS servers for router advertisements: those of the option, or else the server itself."""
         own = self._resolve_placeholder(_LINK_LOCAL, network) or self._resolve_placeholder(_GLOBAL, network)
         given = values.get(DNS_SERVERS, Addresses(own if self._has_dns else ()))
-        servers = (
-            [x for each in given for x in self._resolve_placeholder(each, network)]
-            if isinstance(given, Addresses)
-            else []
-        )
+        if not isinstance(given, Addresses):
+            return []
+        servers = [x for each in given for x in self._resolve_placeholder(each, network)]
         if network in self._follows and own:
             # radvd cannot name the router's address in a changing prefix, so prefer its link-local address.
             changing = self._resolve_placeholder(_GLOBAL, network)

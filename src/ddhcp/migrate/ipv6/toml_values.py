@@ -12,15 +12,15 @@ from typing import Any
 
 from ...dhcp6.options import OPTIONS, Kind, encode_option, kind_of, option_text
 from ...settings.options6 import option6_key
-from ..rules import DENY, TIMES, AlwaysSend, Key, LeaseTimes
-from ..toml_values import Table, duration
+from ..rules import DENY, TIMES, AlwaysSend, Key
+from ..toml_values import Table, Times, duration, timers
 from .lifetimes import PREFERRED, Lifetimes
 
 _LISTS = (Kind.ADDRESSES, Kind.DOMAINS, Kind.TIME_SERVERS)
 _NUMBERS = (Kind.U8, Kind.U32, Kind.MAX_RT)
 
 
-def profile_table(profile: Mapping[Key, Any], inherited: Collection[Lifetimes | LeaseTimes]) -> Table:
+def profile_table(profile: Mapping[Key, Any], inherited: Collection[Times]) -> Table:
     """Convert DHCPv6 options and lifetimes to a TOML table. ``inherited``: the times that the table may inherit."""
     table = _times(profile[TIMES], inherited) if TIMES in profile else {}
     if profile.get(DENY):
@@ -32,22 +32,14 @@ def profile_table(profile: Mapping[Key, Any], inherited: Collection[Lifetimes | 
     return table
 
 
-def _times(times: Lifetimes, inherited: Collection[Lifetimes | LeaseTimes]) -> Table:
+def _times(times: Lifetimes, inherited: Collection[Times]) -> Table:
     """Convert lifetimes, T1 and T2 to TOML, omitting those that ddhcp derives correctly."""
-    valid_s, preferred_s, renew_s, rebind_s = times
+    valid_s, preferred_s, _, _ = times
     table = {"lease-time": valid_s}
     if any(isinstance(each, Lifetimes) and each.preferred_s != each.valid_s for each in (times, *inherited)):
         table[PREFERRED] = preferred_s
-    # T1 and T2 are written as a pair, also to override inherited timers. A missing one gets the default of RFC 8415.
-    if any(map(_has_timers, (times, *inherited))):
-        rebind_s = rebind_s or min(valid_s - 1, max(preferred_s * 4 // 5, (renew_s or 0) + 1))
-        renew_s = renew_s or min(preferred_s // 2, rebind_s - 1)
-        table |= {"renewal-time": renew_s, "rebinding-time": rebind_s} if 0 < renew_s < rebind_s else {}
+    table |= timers(times, inherited, valid_s, preferred_s // 2, preferred_s * 4 // 5)  # the defaults of RFC 8415
     return {key: duration(seconds) for key, seconds in table.items()}
-
-
-def _has_timers(times: Lifetimes | LeaseTimes) -> bool:
-    return bool(times.renew_s or times.rebind_s)
 
 
 def option_value(code: int, data: bytes) -> object:

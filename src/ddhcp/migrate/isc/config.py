@@ -24,17 +24,7 @@ from ..host_network import HostNetwork
 from ..model import Host, ImportModel, Subnet, SubnetIndex
 from ..options import is_address, is_true
 from ..report import Location, Severity
-from ..rules import (
-    BOOT_FILE,
-    BROADCAST,
-    DNS_DOMAIN,
-    NEXT_SERVER,
-    SERVER_NAME,
-    AlwaysSend,
-    Key,
-    Parameters,
-    Rule,
-)  # fmt: skip
+from ..rules import BOOT_FILE, DNS_DOMAIN, NEXT_SERVER, SERVER_NAME, AlwaysSend, Key, Parameters, Rule
 from . import keywords, references, scopes
 from .options import DHCPV6_SPACE, SITE_SPACE, VENDOR_SPACE, Options, octets
 from .reader import Reader, argument, known_clients
@@ -44,10 +34,10 @@ from .syntax import Quoted, Statement
 
 LEASE_FILE = "/var/lib/dhcp/dhcpd.leases"
 
-# For each keyword, the parameter that it sets. Flags can vary by client; switches are settings of ddhcp's [dhcp].
+# The keywords that set a parameter. Flags can vary by client; switches are settings of ddhcp's [dhcp].
 _BOOT_TEXTS = {"filename": BOOT_FILE, "server-name": SERVER_NAME}
 _TEXTS = _BOOT_TEXTS | {"ddns-domainname": DNS_DOMAIN}
-_FLAGS = {"always-broadcast": BROADCAST, "use-host-decl-names": scopes.NAME_HOSTS, "ddns-updates": scopes.DDNS_UPDATES}
+_FLAGS = ("always-broadcast", scopes.NAME_HOSTS, scopes.DDNS_UPDATES)
 _SWITCHES = {"ignore-client-uids": "ignore-client-id", "echo-client-id": "echo-client-id"}
 
 
@@ -196,9 +186,6 @@ class Isc4(Reader):
         addresses = [IPv4Address(name)] if is_address(name) else self._host_network.resolve(name)
         if not any(self._host_network.interface_in(IPv4Network(each)) for each in addresses):
             self._note(statement, "each ddhcp node uses its own address as server identifier")
-
-    def _flag(self, statement: Statement) -> None:
-        self._set(_FLAGS[statement.keyword], is_true(argument(statement)))
 
     def _space(self, statement: Statement) -> None:
         self._set(statement.keyword, argument(statement).lower())

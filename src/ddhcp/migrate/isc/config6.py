@@ -17,7 +17,7 @@ from ..ipv6 import options, server_duid
 from ..ipv6.expressions import dialect6
 from ..ipv6.lifetimes import PREFERRED, Lifetimes, lifetimes
 from ..model import NO_TEMPORARY, Host6, ImportModel, Pool6, Subnet6
-from ..options import encode_typed, is_true
+from ..options import encode_typed
 from ..report import Severity
 from ..rules import DNS_DOMAIN, INFINITE_S, TIMES, UNSET, Parameters, combine, restrict
 from . import keywords, scopes
@@ -76,9 +76,6 @@ class Isc6(Reader):
         else:
             data = self._constant(statement, 3) if words[2] == "=" else self._options.value(name, statement)
             self._scope.rules.append(replace(self._options.rule(name, data), condition=self._condition))
-
-    def _flag(self, statement: Statement) -> None:
-        self._set(statement.keyword, is_true(argument(statement)))
 
     def _ddns_domain(self, statement: Statement) -> None:
         self._set(DNS_DOMAIN, argument(statement).encode())

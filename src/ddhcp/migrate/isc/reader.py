@@ -19,9 +19,9 @@ from ..conditions import ALWAYS, DECLARED, NEVER, UNSUPPORTED, Condition, all_of
 from ..expressions import Dialect, Value
 from ..files import Files, locate
 from ..model import NO_EQUIVALENT, ImportFailed, ImportModel, Zone
-from ..options import hardware
+from ..options import hardware, is_true
 from ..report import Location, Severity
-from ..rules import DENY, INFINITE_S, Key, Rule
+from ..rules import BROADCAST, DENY, INFINITE_S, Key, Rule
 from . import keywords, scopes
 from .options import octets
 from .scopes import ClassScope, HostScope, PoolScope, Scope, SharedNetwork
@@ -199,6 +199,10 @@ class Reader:
         if isinstance(self._scope, HostScope):
             text = text.replace("host-decl-name", f'"{self._scope.name}"')
         return self._dialect.evaluate(text)
+
+    def _flag(self, statement: Statement) -> None:
+        key = BROADCAST if statement.keyword == "always-broadcast" else statement.keyword
+        self._set(key, is_true(argument(statement)))
 
     def _time(self, statement: Statement) -> None:
         """Read a statement such as ``default-lease-time 3600``. As in dhcpd, -1 means infinite."""

@@ -14,14 +14,12 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 
 from ...dhcp import constants as c
-from ..conditions import ALWAYS, Atom, Condition, Test
+from ..conditions import ALWAYS, Condition
 from ..expressions import Dialect
 from ..model import Host, ImportModel, Pool, Range, Subnet
 from ..report import Severity
 from ..rules import (
     BOOT_FILE,
-    DENY,
-    DNS_DOMAIN,
     INFINITE_S,
     NEXT_SERVER,
     SERVER_NAME,
@@ -31,9 +29,8 @@ from ..rules import (
     Parameters,
     Rule,
     combine,
-    restrict,
     with_timers,
-)  # fmt: skip
+)
 from . import options
 from .options import Options
 from .server import TIMERS, KeaServer, inherited, qualified, relays, subnet_chains, timer_rules
@@ -51,7 +48,7 @@ class Kea4(KeaServer[Subnet]):
 
     def __init__(self, model: ImportModel) -> None:
         super().__init__(model, model, list(_IDENTIFIERS))
-        self._options = Options()
+        self._options: Options = Options()
         self._reserved: set[tuple[Condition, Subnet]] = set()  # the clients that have a reservation in a subnet itself
 
     def read(self, root: Node) -> None:
@@ -71,7 +68,7 @@ class Kea4(KeaServer[Subnet]):
 
     def _option_data(self, node: Node, definitions: Options | None = None) -> list[Rule]:
         """Return the rules for an object's option-data, with the sub-options packed into their options."""
-        rules = self._option_rules(node, definitions or self._options)
+        rules = super()._option_data(node, definitions)
         for space in options.orphaned_spaces(rules):
             cause = "no option in the same option-data list encapsulates this space, so it is not sent"
             self._model.note(node.locations["option-data"], space, cause)
@@ -106,37 +103,16 @@ class Kea4(KeaServer[Subnet]):
             "ignore-client-id": inherited(chain, "match-client-id", bool) is False,
             "echo-client-id": root.get("echo-client-id", bool) is not False,
         }
-        levels = [(each, ALWAYS) for each in networks]
+        pools = []
         for pool in node.children("pools"):
             with self._reporting(pool, f"pool {pool.text('pool')}", Severity.SERVICE):
                 subnet.pools.append(Pool(pool.location, [_range(pool.text("pool"))], self._classes.guard(pool)))
-                levels.append((pool, Atom(Test.POOL, len(subnet.pools) - 1)))
-        subnet.scopes = self._scopes(chain, levels)
+                pools.append(pool)
+        subnet.scopes = self._scopes(chain, pools)
         return subnet
 
-    def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:
-        """Return all rules that apply in a subnet, lowest precedence first.
-
-        ``levels`` has the shared network, the subnet and its pools, each with the condition under which it applies.
-        """
-        classes = self._classes.memberships(levels)[::-1]  # reversed, since Kea's first class wins
-        # Some classes are assigned only after the lease has been allocated, and so cannot change its lifetime.
-        early_classes = self._classes.memberships([])[::-1]
-        suffix = self._suffix(chain)
-        sends_updates = inherited(chain, "ddns-send-updates", bool) is not False
-        return [
-            [
-                Rule(DENY, True, self._classes.member("DROP")),
-                Rule(DNS_DOMAIN, suffix.encode() if sends_updates else None),
-            ],
-            self._option_data(chain[0]),
-            *(restrict(each.options, condition) for each, condition in classes),
-            *(restrict(self._option_data(node), condition) for node, condition in levels),
-            *map(self._parameters, chain),
-            _lifetimes(chain, _DEFAULT_LEASE_S),
-            *(restrict(each.parameters, condition) for each, condition in classes),
-            *(restrict(each.lifetimes, condition) for each, condition in early_classes),
-        ]
+    def _inherited_rules(self, chain: list[Node]) -> list[list[Rule]]:
+        return [*map(self._parameters, chain), _lifetimes(chain, _DEFAULT_LEASE_S)]
 
     def _add_host(self, node: Node, chain: list[Node], subnets: list[Subnet]) -> None:
         """Import a Kea reservation, as one host for each combination of name and address that its subnets give it.

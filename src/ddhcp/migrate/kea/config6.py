@@ -14,14 +14,14 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 
-from ..conditions import ALWAYS, Atom, Condition, Test
+from ..conditions import Condition
 from ..ipv6 import server_duid
 from ..ipv6.expressions import dialect6
 from ..ipv6.lifetimes import PREFERRED, Lifetimes, lifetimes
 from ..ipv6.options import code_of, pack_spaces
 from ..model import Host6, ImportModel, Pool6, Subnet6
 from ..report import Severity
-from ..rules import DENY, DNS_DOMAIN, INFINITE_S, TIMES, UNSET, Parameters, Rule, combine, restrict
+from ..rules import INFINITE_S, TIMES, UNSET, Parameters, Rule, combine
 from .options import octets, withhold
 from .options6 import Options6
 from .server import TIMERS, KeaServer, inherited, qualified, relays, subnet_chains, timer_rules
@@ -41,7 +41,7 @@ class Kea6(KeaServer[Subnet6]):
 
     def __init__(self, model: ImportModel) -> None:
         super().__init__(model, model.dhcp6, ["hw-address", "duid"])
-        self._options = Options6()
+        self._options: Options6 = Options6()
         self._has_ddns = False
 
     def read(self, root: Node) -> None:
@@ -74,9 +74,6 @@ class Kea6(KeaServer[Subnet6]):
             cause = "ddhcp does not pass on options that a relay supplies (RFC 6422); set them in the subnet"
             self._model.note(root.locations["relay-supplied-options"], "relay-supplied-options", cause)
 
-    def _option_data(self, node: Node) -> list[Rule]:
-        return self._option_rules(node, self._options)
-
     def _lifetimes(self, node: Node) -> list[Rule]:
         """Return the rules for an object's valid and preferred lifetime. Report a minimum or maximum that differs."""
         rules = []
@@ -107,31 +104,18 @@ class Kea6(KeaServer[Subnet6]):
         interface_id = inherited(networks, "interface-id", str)
         subnet.interface_ids = [interface_id.encode()] if interface_id else []
         subnet.rapid_commit = bool(inherited(chain, "rapid-commit", bool))
-        levels = [(each, ALWAYS) for each in networks]
+        pools = []
         is_iterative = inherited(chain, "allocator", str) in (None, "iterative")
         for key, read in (("pools", partial(_address_pool, is_iterative=is_iterative)), ("pd-pools", _prefix_pool)):
             for each in node.children(key):
                 with self._reporting(each, f"pool {each.text('pool') or each.text('prefix')}", Severity.SERVICE):
                     subnet.pools.append(read(each, self._classes.guard(each)))
-                    levels.append((each, Atom(Test.POOL, len(subnet.pools) - 1)))
-        subnet.scopes = self._scopes(chain, levels)
+                    pools.append(each)
+        subnet.scopes = self._scopes(chain, pools, has_ddns=self._has_ddns)
         return subnet
 
-    def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:
-        """Return all rules that apply in a subnet, lowest precedence first.
-
-        ``levels`` has the shared network, the subnet and its pools, each with the condition under which it applies.
-        """
-        sends_updates = inherited(chain, "ddns-send-updates", bool) is not False and self._has_ddns
-        domain = self._suffix(chain).encode() if sends_updates else None
-        return [
-            [Rule(DENY, True, self._classes.member("DROP")), Rule(DNS_DOMAIN, domain)],
-            self._option_data(chain[0]),
-            *(restrict(each.options, condition) for each, condition in self._classes.memberships(levels)[::-1]),
-            *(restrict(self._option_data(node), condition) for node, condition in levels),
-            *(timer_rules(node) + self._lifetimes(node) for node in chain),
-            *(restrict(each.lifetimes, condition) for each, condition in self._classes.memberships([])[::-1]),
-        ]
+    def _inherited_rules(self, chain: list[Node]) -> list[list[Rule]]:
+        return [timer_rules(node) + self._lifetimes(node) for node in chain]
 
     def _add_host(self, node: Node, chain: list[Node], subnets: list[Subnet6]) -> None:
         host = Host6(node.location, subnets6=subnets)

@@ -13,11 +13,11 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from ..conditions import ALWAYS, all_of
+from ..conditions import ALWAYS, Atom, Test, all_of
 from ..model import Family, Host, ImportFailed, ImportModel, S
 from ..options import hardware
 from ..report import Severity
-from ..rules import INFINITE_S, Rule, restrict
+from ..rules import DENY, DNS_DOMAIN, INFINITE_S, Rule, restrict
 from . import keywords
 from .classes import LATE, ClientClasses
 from .options import Options, octets
@@ -34,6 +34,7 @@ class KeaServer(ABC, Generic[S]):
     """The base of the readers for one address family."""
 
     _HOST_KEY: str  # the key that names a reservation in the report if it has no host name
+    _options: Options | Options6  # the server's option definitions
 
     def __init__(self, model: ImportModel, family: Family[S], identifiers: list[str]) -> None:
         self._model = model
@@ -46,6 +47,10 @@ class KeaServer(ABC, Generic[S]):
     @abstractmethod
     def _subnet(self, chain: list[Node]) -> S:
         """Return the subnet at the end of ``chain``, with its pools. Raises ValueError."""
+
+    @abstractmethod
+    def _inherited_rules(self, chain: list[Node]) -> list[list[Rule]]:
+        """Return the lifetimes, timers and boot fields that a subnet gets from ``chain``, lowest precedence first."""
 
     @abstractmethod
     def _add_host(self, node: Node, chain: list[Node], subnets: list[S]) -> None:
@@ -111,13 +116,32 @@ class KeaServer(ABC, Generic[S]):
             with self._reporting(each, f"option-def {each.text('name')}"):
                 definitions.define(each)
 
-    def _option_rules(self, node: Node, definitions: Options | Options6) -> list[Rule]:
+    def _option_data(self, node: Node, definitions: Options | None = None) -> list[Rule]:
         """Return the rules for an object's option-data. Options that are limited to a class come last, and win."""
         rules: list[Rule] = []
         for each in node.children("option-data"):
             with self._reporting(each, f"option {each.text('name') or each.get('code', int)}"):
-                rules += restrict(definitions.rules(each), self._classes.guard(each))
+                rules += restrict((definitions or self._options).rules(each), self._classes.guard(each))
         return sorted(rules, key=lambda rule: rule.condition != ALWAYS)
+
+    def _scopes(self, chain: list[Node], pools: list[Node], *, has_ddns: bool = True) -> list[list[Rule]]:
+        """Return all rules that apply in a subnet with these imported ``pools``, lowest precedence first."""
+        # The shared network, the subnet and its pools, each with the condition under which it applies.
+        levels = [(each, ALWAYS) for each in chain[1:]]
+        levels += ((each, Atom(Test.POOL, at)) for at, each in enumerate(pools))
+        classes = self._classes.memberships(levels)[::-1]  # reversed, since Kea's first class wins
+        # Some classes are assigned only after the lease has been allocated, and so cannot change its lifetime.
+        early_classes = self._classes.memberships([])[::-1]
+        sends_updates = inherited(chain, "ddns-send-updates", bool) is not False and has_ddns
+        domain = self._suffix(chain).encode() if sends_updates else None
+        scopes = [[Rule(DENY, True, self._classes.member("DROP")), Rule(DNS_DOMAIN, domain)]]
+        scopes.append(self._option_data(chain[0]))
+        scopes += (restrict(each.options, condition) for each, condition in classes)
+        scopes += (restrict(self._option_data(node), condition) for node, condition in levels)
+        scopes += self._inherited_rules(chain)
+        scopes += (restrict(each.parameters, condition) for each, condition in classes)
+        scopes += (restrict(each.lifetimes, condition) for each, condition in early_classes)
+        return scopes
 
     def _subnets_and_hosts(self, root: Node, chains: list[list[Node]]) -> None:
         """Read each subnet with its own reservations, and then the global reservations."""
