@@ -64,8 +64,7 @@ class Clients:
 
     def numbers(self) -> list[int]:
         """The test clients that exist, in ascending order."""
-        clients = (layout.client_of_namespace(name) for name in self._network.namespaces.names())
-        return sorted(client for client in clients if client is not None)
+        return self._network.namespaces.numbers(layout.CLIENT_PREFIX)
 
     def on_realm(self, realm: int) -> list[int]:
         """The clients that are plugged into the realm (one node's client network)."""
@@ -170,7 +169,8 @@ class Clients:
             raise TestbedError(f"{program.name} is not installed (Debian: apt-get install {program.package})")
         directory = self.directory(client)
         programs.write_files(program, directory)
-        return self._spawn(client, program.command_line(path, directory, previous_address), tied=tied)
+        remind = [program.address_option, previous_address] if program.address_option and previous_address else []
+        return self._spawn(client, [*program.command(path, directory), *remind], tied=tied)
 
     def _spawn(self, client: int, command: Sequence[str], *, tied: bool) -> subprocess.Popen[bytes]:
         namespace = self.namespace(client)

@@ -47,7 +47,8 @@ def run(program: Program | None = None) -> int:
         return _simulate(console, error)
     with Netlink() as main:
         main.set_up(main.links()["lo"].index)
-    demo = Demo(console, program)
+    network = Network()
+    demo = Demo(console, network, program)
     try:
         demo.run_steps()
     except (DemoFailed, TestbedError) as error:
@@ -55,7 +56,7 @@ def run(program: Program | None = None) -> int:
         demo.show_logs()
         return 1
     finally:
-        demo.clean_up()
+        network.stop()
     console.print(f"\n[bold green]The demo succeeded[/] in {time.monotonic() - started_at:.0f} seconds.")
     console.print(_NEXT_STEP)
     return 0
@@ -82,12 +83,12 @@ def _simulate(console: Narrator, refusal: OSError) -> int:
 class Demo:
     """The steps of the demo."""
 
-    def __init__(self, console: Narrator, program: Program | None) -> None:
+    def __init__(self, console: Narrator, network: Network, program: Program | None) -> None:
         self._console = console
-        self._network = Network()
+        self._network = network
         self._clients = Clients(self._network)
         self._nodes: list[Node] = []
-        self._killed: Node | None = None
+        self._survivors: list[Node] = []
         self._client: int | None = None
         self._program = program or programs.available()
         if program is None and self._program is programs.DHCPCD and not _maps_users():
@@ -105,10 +106,6 @@ class Demo:
         self._move(2, address, SECOND_MOVE)
         self._check_cleanup()
 
-    def clean_up(self) -> None:
-        """Remove the demo's network and processes."""
-        self._network.stop()
-
     def show_logs(self) -> None:
         """Print the tail of every log."""
         logs = [(f"node of realm {node.realm}", node.log) for node in self._nodes]
@@ -120,15 +117,12 @@ class Demo:
                 for line in path.read_text(errors="replace").splitlines()[-_SHOWN_LOG_LINES:]:
                     self._console.print(f"    {escape(line)}")
 
-    def _survivors(self) -> list[Node]:
-        return [node for node in self._nodes if node is not self._killed]
-
     def _wait(self, what: str, condition: Callable[[], bool], timeout_s: float) -> float:
         """Wait for the condition and return the elapsed seconds. Raises :class:`DemoFailed` on timeout."""
         started_at = time.monotonic()
 
         def check() -> bool:
-            for node in self._survivors():
+            for node in self._survivors:
                 if not node.running:
                     raise DemoFailed(f"the node of realm {node.realm} exited with status {node.process.returncode}")
             return condition()
@@ -164,7 +158,8 @@ class Demo:
     def _start_nodes(self) -> None:
         self._console.heading("A node starts in each realm. The nodes divide the pool without a leader.")
         self._console.note(f"$ ddhcp {' '.join(NODE_ARGUMENTS)}")
-        self._nodes += [Node(self._network, realm, NODE_ARGUMENTS) for realm in range(REALMS)]
+        self._nodes = [Node(self._network, realm, NODE_ARGUMENTS) for realm in range(REALMS)]
+        self._survivors = list(self._nodes)
         took_s = self._wait(
             "a block for every node", lambda: all(node.blocks() for node in self._nodes), _BLOCK_TIMEOUT_S
         )
@@ -238,12 +233,11 @@ class Demo:
 
     def _kill_first_node(self) -> None:
         self._console.heading(FAILURE)
-        self._killed = self._nodes[0]
-        self._killed.stop(signal.SIGKILL)
+        self._survivors.pop(0).stop(signal.SIGKILL)
 
     def _check_cleanup(self) -> None:
         self._console.heading("Cleaning up.")
-        for node in self._survivors():
+        for node in self._survivors:
             status = node.stop()
             if status != 0:
                 raise DemoFailed(f"the node of realm {node.realm} exited with status {status} when asked to stop")

@@ -23,8 +23,6 @@ all realms, because a roamed client sends its unicast renewal to the cached MAC 
 
 from __future__ import annotations
 
-import re
-
 SWARM_BRIDGE = "br-srv"
 ISLAND_BRIDGE = "br-island"  # for the nodes that `network-test play` cuts off
 GATEWAY = "10.0.0.1"
@@ -37,18 +35,18 @@ INTERFACE_GROUP = 0x64646863  # "ddhc": set atomically at creation, it marks the
 MAX_REALMS = 250
 MAX_CLIENTS = 10_000
 
-_NODE_NAMESPACE = re.compile(r"ddhcpd(0|[1-9][0-9]*)")
-_CLIENT_NAMESPACE = re.compile(r"ddhcpc(0|[1-9][0-9]*)")
+NODE_PREFIX = "ddhcpd"  # of a namespace's name, before the number
+CLIENT_PREFIX = "ddhcpc"
 
 
 def node_namespace(realm: int) -> str:
     """The network namespace in which one test node runs."""
-    return f"ddhcpd{realm}"
+    return f"{NODE_PREFIX}{realm}"
 
 
 def client_namespace(client: int) -> str:
     """Return the name of a test client's network namespace, and of its veth peer in the main namespace."""
-    return f"ddhcpc{client}"
+    return f"{CLIENT_PREFIX}{client}"
 
 
 def server_port(realm: int) -> str:
@@ -64,18 +62,6 @@ def realm_bridge(realm: int) -> str:
 def realm_uplink(realm: int) -> str:
     """Return the name of the bridge port that connects a test node to its clients."""
     return f"clt{realm}-up"
-
-
-def realm_of_namespace(name: str) -> int | None:
-    """Return the node number in a namespace name such as "ddhcpd3", or None for other names."""
-    match = _NODE_NAMESPACE.fullmatch(name)
-    return int(match[1]) if match else None
-
-
-def client_of_namespace(name: str) -> int | None:
-    """Return the client number in a namespace name such as "ddhcpc4", or None for other names."""
-    match = _CLIENT_NAMESPACE.fullmatch(name)
-    return int(match[1]) if match else None
 
 
 def _mac(kind: int, number: int) -> str:

@@ -59,6 +59,10 @@ class Namespaces:
         """Return the names of our network namespaces, including partly created ones."""
         return sorted(p.name for p in self._own.iterdir()) if self._own.is_dir() else []
 
+    def numbers(self, prefix: str) -> list[int]:
+        """Return the numbers of our namespaces of one kind, in ascending order."""
+        return sorted(int(name.removeprefix(prefix)) for name in self.names() if name.startswith(prefix))
+
     def inode(self, name: str) -> int | None:
         """Return the network namespace's inode, or None if it does not exist."""
         return kernel.namespace_inode(self.path(name))
@@ -79,8 +83,7 @@ class Namespaces:
         if kernel.namespace_inode(own) is None:
             own.touch()
             kernel.bind_new_network_namespace(own)
-        if not NETNS_DIRECTORY.is_dir():
-            NETNS_DIRECTORY.mkdir(mode=0o755)
+        NETNS_DIRECTORY.mkdir(mode=0o755, exist_ok=True)
         kernel.share_mounts_below(NETNS_DIRECTORY)
         if kernel.namespace_inode(public) is None:
             public.touch()
@@ -129,8 +132,7 @@ class Network:
 
     def realm_numbers(self) -> list[int]:
         """The realms (per-node client networks) that exist, in ascending order."""
-        realms = (layout.realm_of_namespace(name) for name in self.namespaces.names())
-        return sorted(realm for realm in realms if realm is not None)
+        return self.namespaces.numbers(layout.NODE_PREFIX)
 
     def require_realm(self, realm: int) -> Path:
         """The path of the namespace of one test node. Raises :class:`TestbedError` if there is none."""

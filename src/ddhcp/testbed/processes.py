@@ -46,6 +46,7 @@ def _has_mark(entry: Path) -> bool:
 def in_namespaces(inodes: Iterable[int]) -> list[Process]:
     """The processes whose network namespace is one of ``inodes``, by ascending process id."""
     wanted = frozenset(inodes)
+    own_mount_namespace = Path("/proc/self/ns/mnt").stat().st_ino
     found: list[tuple[Process, int]] = []  # each process with the inode of its mount namespace
     marked_mount_namespaces: set[int] = set()
     for entry in sorted((p for p in Path("/proc").iterdir() if p.name.isdigit()), key=lambda p: int(p.name)):
@@ -55,14 +56,10 @@ def in_namespaces(inodes: Iterable[int]) -> list[Process]:
                 command = (entry / "cmdline").read_bytes().rstrip(b"\0").split(b"\0")
                 process = Process(int(entry.name), tuple(map(os.fsdecode, command)), _has_mark(entry))
                 found.append((process, mount_namespace))
-                if process.ours and mount_namespace != _own_mount_namespace():
+                if process.ours and mount_namespace != own_mount_namespace:
                     marked_mount_namespaces.add(mount_namespace)
     # dhcpcd overwrites its environment with its title and chroots, so it is recognized by its mount namespace.
     return [replace(p, ours=p.ours or mount_namespace in marked_mount_namespaces) for p, mount_namespace in found]
-
-
-def _own_mount_namespace() -> int:
-    return Path("/proc/self/ns/mnt").stat().st_ino
 
 
 def terminate(processes: Iterable[Process]) -> None:

@@ -52,11 +52,6 @@ class Program:
     follows_carrier: bool = False  # whether the program reacts to carrier changes
     bound_line: bytes | None = None  # what it logs once its lease is on disk; None if that precedes the hook
 
-    def command_line(self, path: str, directory: Path, previous_address: str | None) -> list[str]:
-        """Return the DHCP client's command line, which requests ``previous_address`` if one is given."""
-        remind = [self.address_option, previous_address] if self.address_option and previous_address else []
-        return [*self.command(path, directory), *remind]
-
     def path(self) -> str | None:
         """Return the program's path, or None if it is not installed."""
         if self.executable is None:

@@ -64,11 +64,7 @@ class VirtualDisk:
 
     def copy(self) -> Self:
         """Return a snapshot of the simulated disk."""
-        disk = type(self)(is_damaged=self.is_damaged)
-        disk.blocks = dict(self.blocks)
-        disk.leases = dict(self.leases)
-        disk.claims = dict(self.claims)
-        disk.peers = dict(self.peers)
-        disk.replica_sets = dict(self.replica_sets)
-        disk.node = self.node
+        disk = type(self)()
+        for name, value in vars(self).items():
+            setattr(disk, name, dict(value) if isinstance(value, dict) else value)
         return disk
