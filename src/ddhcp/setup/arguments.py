@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Iterable
+from functools import partial
 from ipaddress import ip_interface
 
 from ..console.errors import StartError
@@ -63,16 +64,9 @@ def build_parser() -> argparse.ArgumentParser:
 def add_commands(parser: argparse.ArgumentParser) -> None:
     """Add ``init``, ``join``, ``backup``, ``rotate-key`` and ``container`` to a parser."""
     commands = parser.add_subparsers(dest="command", title="commands", prog="ddhcp")
-    init, join = (
-        commands.add_parser(
-            name, help=summary, description=description, epilog=examples + _STATUS, allow_abbrev=False,
-            formatter_class=argparse.RawDescriptionHelpFormatter,
-        )
-        for name, summary, description, examples in (
-            ("init", "set up and start the first server", _INIT, _INIT_EXAMPLES),
-            ("join", "set up and start a further server", _JOIN, _JOIN_EXAMPLES),
-        )
-    )  # fmt: skip
+    add = partial(commands.add_parser, allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter)
+    init = add("init", help="set up and start the first server", description=_INIT, epilog=_INIT_EXAMPLES + _STATUS)
+    join = add("join", help="set up and start a further server", description=_JOIN, epilog=_JOIN_EXAMPLES + _STATUS)
     join.add_argument(
         "server", metavar="SERVER", nargs="?", help="address or host name of a running server; optional with --mesh"
     )
@@ -153,7 +147,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
         )  # fmt: skip
         command.add_argument("-y", "--yes", action="store_true", help="ask nothing, use the defaults")
         command.add_argument("--json", action="store_true", help="print the result as JSON, and ask nothing")
-    for command in (init, join, *add_chores(commands.add_parser)):
+    for command in (init, join, *add_chores(add)):
         command.add_argument(
             "--instance",
             metavar="NAME",

@@ -35,16 +35,11 @@ environment:
   DDHCP_FLAGS       further flags of init or join, such as --tls or --yes"""
 
 
-def add_chores(add_parser: Callable[..., argparse.ArgumentParser]) -> list[argparse.ArgumentParser]:
-    """Add the three upkeep commands with argparse's ``add_parser``, and return their parsers."""
-
-    def add(name: str, summary: str, description: str) -> argparse.ArgumentParser:
-        formatter = argparse.RawDescriptionHelpFormatter
-        return add_parser(name, help=summary, description=description, allow_abbrev=False, formatter_class=formatter)
-
-    backup = add("backup", "write a backup of this server", _BACKUP)
+def add_chores(add: Callable[..., argparse.ArgumentParser]) -> list[argparse.ArgumentParser]:
+    """Add the three upkeep commands, and return their parsers. ``add`` takes the arguments of ``add_parser``."""
+    backup = add("backup", help="write a backup of this server", description=_BACKUP)
     backup.add_argument("file", metavar="FILE", help="replaced if it is an earlier backup; - for standard output")
-    rotate = add("rotate-key", "replace the key of all servers", _ROTATE)
+    rotate = add("rotate-key", help="replace the key of all servers", description=_ROTATE)
     rotate.add_argument("token", metavar="TOKEN", nargs="?", help="the new join token; - asks for it")
     rotate.add_argument("--token-file", metavar="FILE", help="read the new join token from FILE")
     rotate.add_argument("--finish", action="store_true", help="make all servers refuse the former key")
@@ -55,4 +50,4 @@ def add_chores(add_parser: Callable[..., argparse.ArgumentParser]) -> list[argpa
     )
     for command in (backup, rotate):
         command.add_argument("--json", action="store_true", help="print the result as JSON")
-    return [backup, rotate, add("container", "set up and serve in a container", _CONTAINER)]
+    return [backup, rotate, add("container", help="set up and serve in a container", description=_CONTAINER)]

@@ -32,6 +32,7 @@ from .corrections import Corrections
 from .dialogue import Dialogue
 from .host import read_link
 from .instance import Instance
+from .run_state import RunState
 from .variables import FLAGS, JOIN, NOTIFY, Applied, Variables, spelled
 
 RETRY_S = 5.0  # before a failed set-up ends the container, since Podman restarts it without a pause
@@ -83,7 +84,7 @@ class ContainerStart:
         self._given = variables.digests()  # of the flags that the variables give now
         self._applied = Applied(instance)  # the digests that earlier starts have recorded
         self._dialogue = Dialogue(is_interactive=False, refusal="" if self._options.yes else _REFUSAL)
-        self._corrections = Corrections(self._options, instance, self._dialogue)
+        self._corrections = Corrections(RunState(self._options, self._dialogue))
 
     def run(self) -> None:
         """Apply the variables. Once the server is set up, a variable that fails is only a warning."""

@@ -9,7 +9,6 @@ servers share, for which the daemon must run. A ``Link`` is a client interface w
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -25,20 +24,15 @@ from ..settings.addresses import THIS_SERVER_WORD
 from ..settings.text_files import decode
 from ..store import stored_files
 from . import first_policy, local_file, summary, switches
-from .dialogue import Dialogue
 from .host import Link, candidate_interfaces, interface_towards, read_link
-from .instance import READY_TIMEOUT_S, Instance, rewrite_file
+from .instance import READY_TIMEOUT_S, rewrite_file
 from .policy_questions import completed, given_for
+from .run_state import Steps
 from .server_search import confirm_other_servers
 
 
-class Corrections:
+class Corrections(Steps):
     """Each public method applies one flag, and can be repeated. Raises :class:`StartError`, ``CtlError`` or OSError."""
-
-    def __init__(self, options: argparse.Namespace, instance: Instance, dialogue: Dialogue) -> None:
-        self._options = options
-        self._instance = instance
-        self._dialogue = dialogue
 
     # --- the server's own file, before the daemon starts ------------------------------------------
 

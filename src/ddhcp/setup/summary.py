@@ -200,10 +200,6 @@ def _missing_lines(servers: list[str]) -> list[str]:
     return ["", fill(paragraph, _COLUMNS), "", *remedies]
 
 
-def _lease_time_text(seconds: int) -> str:
-    return "never end" if seconds == INFINITE_LEASE_S else f"last {duration(seconds)}"
-
-
 def for_log(result: Object) -> str:
     """Format the result without its tokens."""
     dashboard = result["dashboard"] and result["dashboard"].partition("#")[0]
@@ -222,8 +218,8 @@ def text(result: Object, *, with_join_command: bool, explained: Collection[str] 
     if result["serving"]:
         lines.append(f"Router     {', '.join(result['routers']) or 'none'}")
         lines.append(f"Resolvers  {', '.join(result['dns_servers']) or 'none'}")
-    if result["lease_time_s"]:
-        lines.append(f"Leases     {_lease_time_text(result['lease_time_s'])}")
+    if lease_s := result["lease_time_s"]:
+        lines.append("Leases     never end" if lease_s == INFINITE_LEASE_S else f"Leases     last {duration(lease_s)}")
     if result["dashboard"]:
         lines.append(f"Dashboard  {result['dashboard']}")
         if result["dashboard"].startswith("https:"):
