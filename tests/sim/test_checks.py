@@ -345,7 +345,7 @@ def test_the_offer_check_exempts_a_classic_node_whose_clock_was_set_back() -> No
         client.host, client.discovered_at = simulation.hosts[0], 0.0
         simulation.hosts[0].step_wall_clock(seconds)
         simulation.offers.stable_at = 0.0
-        simulation.offers.still_waiting(client)
+        simulation.offers.check_wait(client, is_still_waiting=True)
         reported.append([violation.invariant for violation in simulation.observer.violations])
     assert reported == [["I5"], []]
 

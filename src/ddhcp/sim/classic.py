@@ -204,8 +204,7 @@ class ClassicHost(Host):
 
     def _note_expiry(self, until: int) -> None:
         """Record an expiry time for the simulated ddhcpd's periodic cleanup."""
-        memory = self._memory
-        memory.next_expiry = min(memory.next_expiry, until)
+        self._memory.next_expiry = min(self._memory.next_expiry, until)
 
     def _end_inquiries(self, now: int) -> None:
         """Take the blocks that have had three inquiries, and give up those that have met an objection."""
@@ -259,11 +258,8 @@ class ClassicHost(Host):
                     continue
             else:
                 block.needless_since = None
-            spares += self._pool.block_size - self._unleasable_in(block.index) - len(block.leases or {})
+            spares += self._pool.block_size - self._blocks_of_unleasable.count(block.index) - len(block.leases or {})
         return spares
-
-    def _unleasable_in(self, index: BlockIndex) -> int:
-        return self._blocks_of_unleasable.count(index)
 
     def _claim_more(self, spares: int) -> None:
         """Begin to inquire free blocks until, with the ``spares`` free addresses, they cover ``spare_leases``."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import math
 import struct
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
@@ -104,7 +104,7 @@ class Observer:
         self.setup = setup
         self.trace = Trace(engine, file)
         self.violations: list[Violation] = []
-        self.blocks: dict[int, BlockHistory] = {}
+        self.blocks = defaultdict[int, BlockHistory](BlockHistory)
         self.sent: dict[str, int] = {}
         self.multicasts = 0  # excluding those of foreign swarms
         self.discovers = 0
@@ -145,10 +145,7 @@ class Observer:
 
     def block(self, index: int) -> BlockHistory:
         """Return the claim history of an address block."""
-        record = self.blocks.get(index)
-        if record is None:
-            record = self.blocks[index] = BlockHistory()
-        return record
+        return self.blocks[index]
 
     # --- between nodes --------------------------------------------------------------------------
 

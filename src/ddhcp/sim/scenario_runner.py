@@ -18,7 +18,6 @@ class ScenarioRunner:
 
     def __init__(self, setup: Setup, seed: int, without: frozenset[str]) -> None:
         self.simulation = Simulation(setup.replaced(without=without), seed)
-        self._joined = 0
 
     def start(self, *numbers: int) -> None:
         """Boot these nodes a second apart, and wait for their first block claims."""
@@ -36,8 +35,7 @@ class ScenarioRunner:
         simulation = self.simulation
         clients = []
         for _ in range(count):
-            number = self._joined
-            self._joined += 1
+            number = len(simulation.clients)
             client = simulation.add_client(number, simulation.stream(f"client {number}"), behaviour)
             client.stop_random_actions()
             client.old_address = old_address

@@ -79,7 +79,7 @@ class Simulation(World):
 
     def offered(self, client: Client) -> None:
         super().offered(client)
-        self.offers.offered(client)
+        self.offers.check_wait(client, is_still_waiting=False)
 
     def declined(self, client: Client) -> None:
         self.refusals.declined(client.address)
@@ -241,7 +241,7 @@ class Liveness:
         for client in self._unserved():
             simulation.unserved += 1
             if client.host is not None and not client.host.is_classic:
-                simulation.offers.still_waiting(client)
+                simulation.offers.check_wait(client, is_still_waiting=True)
 
     def _check_leaks(self) -> None:
         """Check that no node counts a dead owner's block as taken for too long, or keeps too many empty blocks."""

@@ -42,15 +42,8 @@ class OfferChecker:
         )
         return sum(map(len, extents)) - taken >= MIN_FREE_BLOCKS * self._nodes
 
-    def offered(self, client: Client) -> None:
-        """Check how long a simulated client waited for its OFFER."""
-        self._check(client, is_still_waiting=False)
-
-    def still_waiting(self, client: Client) -> None:
-        """Check a client that has no address at the end of the simulation run."""
-        self._check(client, is_still_waiting=True)
-
-    def _check(self, client: Client, *, is_still_waiting: bool) -> None:
+    def check_wait(self, client: Client, *, is_still_waiting: bool) -> None:
+        """Check how long a client has waited: for the OFFER that it just got, or in vain at the end of the run."""
         stable_at = self.stable_at
         since = client.discovered_at
         if stable_at is None or since is None:

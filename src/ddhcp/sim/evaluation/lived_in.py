@@ -176,10 +176,7 @@ class LivedIn:
 
 def lived_in(run: Run, plan: Plan = FULL, *, model: type[Mesh] = Mesh, **changes: object) -> dict[str, float]:
     """Return what the devices of a lived-in mesh notice, and the traffic per second. ``changes``: as for ``Mesh``."""
-    mesh = model(run, **changes)
-    mesh.start()
-    mesh.populate()
-    mesh.take_traffic()
+    mesh = model.settled(run, **changes)
     LivedIn(mesh, plan).play()
     return service_figures(mesh) | mesh.take_figures(per=plan.faults_s + AFTERMATH_S)
 

@@ -10,6 +10,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from typing import Self
 
 from ...core.config import DEFAULT_BLOCK_TIMEOUT_S, DEFAULT_SPARE_LEASES
 from ...core.effects import ProbeAddress
@@ -128,6 +129,15 @@ class Mesh(Simulation):
         self.observer.on_inquire.append(self._on_inquire)
 
     # --- what a scenario does ---------------------------------------------------------------------
+
+    @classmethod
+    def settled(cls, run: Run, **changes: object) -> Self:
+        """Return a mesh whose nodes have booted and whose devices have arrived, with its traffic count reset."""
+        mesh = cls(run, **changes)
+        mesh.start()
+        mesh.populate()
+        mesh.take_traffic()
+        return mesh
 
     @property
     def extra_learning_s(self) -> float:

@@ -58,9 +58,7 @@ def exchange(mesh: Mesh, node: int, pause_s: float = PAUSE_S) -> None:
 
 def move(run: Run, **changes: object) -> dict[str, float]:
     """Return what the devices notice, with the address changes by step. ``changes``: as for ``Mesh``."""
-    mesh = _MovingMesh(run, **changes)
-    mesh.start()
-    mesh.populate()
+    mesh = _MovingMesh.settled(run, **changes)
     life = LivedIn(mesh, FULL)
     life.let_visitors_move()
     life.let_phones_sleep()

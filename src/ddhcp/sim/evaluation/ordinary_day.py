@@ -11,7 +11,7 @@ import math
 from ...core.bindings.late_ends import MESH_PERIOD_S
 from ...core.state.absent_clients import CLAIMED_ONE_IN, MAX_IN_MESH
 from .lived_in import FULL, REBOOT_S, LivedIn, service_figures
-from .mesh import ARRIVAL_S, SETTLE_S, Mesh, Run
+from .mesh import Mesh, Run
 from .traffic import Traffic
 
 DAY_S = 86400
@@ -103,8 +103,7 @@ def town(run: Run) -> dict[str, float]:
     """Play a boot, ten ordinary minutes and one more reboot. Each figure of traffic begins with its phase's name."""
     mesh = Mesh(run)
     mesh.start(BOOT_SPREAD_S)
-    mesh.let_arrive(mesh.clients.values(), ARRIVAL_S)
-    mesh.run_for(ARRIVAL_S + SETTLE_S)
+    mesh.populate()
     phases = {"boot": mesh.take_figures()}
     life = OrdinaryDay(mesh)
     phases["ordinary"] = life.play_part(TOWN_PART_S)

@@ -27,15 +27,6 @@ NEWCOMERS = 40
 TOGETHER_S = 2.0  # within which all nodes boot after a power cut
 
 
-def _settled(run: Run, **changes: object) -> Mesh:
-    """Return a mesh whose nodes have booted and whose devices have arrived, with its traffic count reset."""
-    mesh = Mesh(run, **changes)
-    mesh.start()
-    mesh.populate()
-    mesh.take_traffic()
-    return mesh
-
-
 def life_cycle(run: Run) -> dict[str, float]:
     """Return the traffic per second of a constant number of nodes without clients."""
     return renewals(run, clients=0)
@@ -43,7 +34,7 @@ def life_cycle(run: Run) -> dict[str, float]:
 
 def renewals(run: Run, **changes: object) -> dict[str, float]:
     """Return the traffic per second while the devices only renew."""
-    mesh = _settled(run, **changes)
+    mesh = Mesh.settled(run, **changes)
     quiet_s = max(QUIET_LEASES * run.lease_s, OBSERVED_S)
     mesh.run_for(quiet_s)
     return mesh.take_figures(per=quiet_s)
@@ -60,9 +51,9 @@ def lease(run: Run, **changes: object) -> dict[str, float]:
 
 def later_lease(run: Run, **changes: object) -> dict[str, float]:
     """Double the number of devices, and return the traffic per new lease, without the first devices' renewals."""
-    undisturbed = _settled(replace(run, trace=None), **changes)
+    undisturbed = Mesh.settled(replace(run, trace=None), **changes)
     undisturbed.run_for(ARRIVAL_S + SETTLE_S)
-    mesh = _settled(run, **changes)
+    mesh = Mesh.settled(run, **changes)
     count = len(mesh.clients)
     _let_newcomers_arrive(mesh, count)
     traffic = mesh.take_traffic()
@@ -89,9 +80,9 @@ def _cost(run: Run, event: Callable[[Mesh, int], None], seconds: float) -> dict[
     That is all that node 0 sends, plus what the other nodes send beyond their traffic in the same run without the
     event.
     """
-    undisturbed = _settled(replace(run, trace=None))
+    undisturbed = Mesh.settled(replace(run, trace=None))
     undisturbed.run_for(seconds)
-    mesh = _settled(run)
+    mesh = Mesh.settled(run)
     event(mesh, 0)
     mesh.run_for(seconds)
     traffic = mesh.take_traffic()
@@ -111,7 +102,7 @@ def death(run: Run) -> dict[str, float]:
 
 def reboot_wave(run: Run) -> dict[str, float]:
     """Reboot all nodes within three minutes, with short leases. Returns all traffic until six minutes later."""
-    mesh = _settled(run, lease_s=WAVE_LEASE_S, clients=round(WAVE_CLIENTS_PER_NODE * run.nodes))
+    mesh = Mesh.settled(run, lease_s=WAVE_LEASE_S, clients=round(WAVE_CLIENTS_PER_NODE * run.nodes))
     rng = mesh.stream("wave")
     for node in mesh.hosts:
         mesh.engine.after(rng.uniform(0, WAVE_S - DOWN_S), _reboot, mesh, node)
@@ -124,7 +115,7 @@ def island(run: Run) -> dict[str, float]:
 
     The traffic is that of the five minutes after the split has healed.
     """
-    mesh = _settled(run, pool_prefix_len=17)
+    mesh = Mesh.settled(run, pool_prefix_len=17)
     timers_s = TIMER_LEASES * run.lease_s
     mesh.split(range(max(1, run.nodes // 4)), timers_s + ARRIVAL_S + SETTLE_S)
     mesh.run_for(timers_s)
@@ -149,9 +140,7 @@ def classic_returns(run: Run) -> dict[str, float]:
 
     The node is the classic one that wins most disputes. Without a classic node, it is the last.
     """
-    mesh = Mesh(run)
-    mesh.start()
-    mesh.populate()
+    mesh = Mesh.settled(run)
     others = [host.number for host in mesh.ddhcp_hosts()]
     node = max(mesh.hosts, key=lambda number: (number not in others, number))
     elsewhere = min(others, default=0)

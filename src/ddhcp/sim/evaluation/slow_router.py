@@ -47,15 +47,12 @@ class SlowReader:
             self._host.engine.after(self._cost_s, self._read)
 
 
-def slow_reboot(run: Run, cost_s: float = COST_S, buffer: int = BUFFER, **changes: object) -> dict[str, float]:
+def slow_reboot(run: Run) -> dict[str, float]:
     """Return the figures of :func:`rejoin` for a settled mesh."""
-    mesh = Mesh(run, **changes)
-    mesh.start()
-    mesh.populate()
-    return rejoin(mesh, cost_s, buffer)
+    return rejoin(Mesh.settled(run))
 
 
-def rejoin(mesh: Mesh, cost_s: float = COST_S, buffer: int = BUFFER) -> dict[str, float]:
+def rejoin(mesh: Mesh) -> dict[str, float]:
     """Reboot a ddhcp node as a slow one, while a new device asks there. A mesh without such a node gives no figures.
 
     Returns the seconds from the boot to each step, or infinity, and all traffic until the last step.
@@ -67,7 +64,7 @@ def rejoin(mesh: Mesh, cost_s: float = COST_S, buffer: int = BUFFER) -> dict[str
     mesh.run_for(DOWN_S)
     mesh.take_traffic()
     mesh.boot_diskless(router.number)
-    mesh.network.attach(SlowReader(router, cost_s, buffer))
+    mesh.network.attach(SlowReader(router, COST_S, BUFFER))
     device = mesh.add_client(len(mesh.clients), mesh.stream("new device"), ORDERLY)
     mesh.connect(device, router.number)
     node = router.node
