@@ -69,8 +69,8 @@ class Reloader:
         old = self.settings
         new = self.read()
         applied = _changed_keys(old, new, reloadable=True)
-        applied_tables = _changed_tables(old, new, reloadable=True)
-        needs_restart = _changed_keys(old, new, reloadable=False) + _changed_tables(old, new, reloadable=False)
+        applied_tables = _changed_tables(old, new)
+        needs_restart = _changed_keys(old, new, reloadable=False)
         reloadable_keys = [setting.key for setting in schema.SETTINGS if setting.reloadable]
         settings = old.with_values_from(new, reloadable_keys, applied_tables)
         settings.file = new.file
@@ -167,9 +167,8 @@ def _changed_keys(old: Settings, new: Settings, *, reloadable: bool) -> list[str
     return [setting.key for setting in settings if old[setting] != new[setting]]
 
 
-def _changed_tables(old: Settings, new: Settings, *, reloadable: bool) -> list[str]:
-    tables = (entries for entries in schema.ENTRIES if entries.reloadable == reloadable)
-    return [entries.name for entries in tables if _values(old, entries) != _values(new, entries)]
+def _changed_tables(old: Settings, new: Settings) -> list[str]:
+    return [entries.name for entries in schema.ENTRIES if _values(old, entries) != _values(new, entries)]
 
 
 def _values(settings: Settings, entries: Entries) -> list[dict[str, object]]:

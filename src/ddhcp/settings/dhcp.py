@@ -325,7 +325,7 @@ RESERVATION = Entries(
         HOST_MAC, HOST_CLIENT_ID, HOST_DUID, HOST_CALLED, HOST_CIRCUIT_ID, HOST_REMOTE_ID, HOST_ADDRESS, HOST_PREFIX,
         HOST_HOSTNAME, NAME, HOST_CLASSES, IN_SUBNETS, DENIED, OWN_OPTIONS, OWN_OPTIONS6,
     ),
-    MAX_RESERVATIONS, PROFILE, reloadable=True,
+    MAX_RESERVATIONS, PROFILE,
     example={"mac": "02:00:5e:10:00:01", "address": "10.0.0.17", "hostname": "printer", "name": "printer"},
 )  # fmt: skip
 
@@ -370,7 +370,7 @@ CLASS = Entries(
     "A client class. All given criteria must match; a list matches if any of its values does. "
     "Without criteria, it has only the hosts whose reservations name it.",
     (CLASS_NAME, *CRITERIA, CLASS_RANGES, IN_SUBNETS, DENIED, OWN_OPTIONS, OWN_OPTIONS6),
-    MAX_CLASSES, PROFILE, reloadable=True, required=("name",), example={"name": "phones", "vendor-class": "yealink"},
+    MAX_CLASSES, PROFILE, required=("name",), example={"name": "phones", "vendor-class": "yealink"},
 )  # fmt: skip
 
 SUBNET_NETWORK: Setting[IPv4Network | IPv6Network | None] = Setting(
@@ -420,7 +420,7 @@ SUBNET = Entries(
         SUBNET_NETWORK, NAME, SUBNET_RANGES, PREFIX_POOLS, SUBNET_RESERVATIONS_ONLY, SUBNET_ROUTERS, SUBNET_RELAYS,
         SUBNET_INTERFACE_ID, SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS, OWN_OPTIONS6,
     ),
-    MAX_SUBNETS, PROFILE, reloadable=True, required=("network",),
+    MAX_SUBNETS, PROFILE, required=("network",),
     example={
         "network": "10.0.5.0/24", "name": "hall", "ranges": ["10.0.5.10-10.0.5.250"], "routers": ["10.0.5.1"],
         "relays": ["10.0.5.1"],

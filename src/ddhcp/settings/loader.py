@@ -42,8 +42,8 @@ T = TypeVar("T")
 class InvalidSettings(SettingsError):
     """Settings that contradict each other. ``problems`` locates each contradiction."""
 
-    def __init__(self, lines: Sequence[str], problems: Sequence[Problem]) -> None:
-        super().__init__(lines)
+    def __init__(self, settings: Settings, problems: Sequence[Problem]) -> None:
+        super().__init__(locate_problems(settings, problems))
         self.problems = problems
 
 
@@ -192,7 +192,7 @@ def _combined(from_file: Settings, from_flags: Settings) -> tuple[Settings, list
 def raise_problems(settings: Settings, problems: Sequence[Problem]) -> None:
     """Raise ``SettingsError`` for any configuration ``problems``, with their locations."""
     if problems:
-        raise _invalid_settings(settings, problems)
+        raise InvalidSettings(settings, problems)
 
 
 def with_error_source(settings: Settings, setting: Setting[object], make: Callable[[], T]) -> T:
@@ -200,11 +200,7 @@ def with_error_source(settings: Settings, setting: Setting[object], make: Callab
     try:
         return make()
     except StartError as error:
-        raise _invalid_settings(settings, [Problem(str(error), setting.place)]) from None
-
-
-def _invalid_settings(settings: Settings, problems: Sequence[Problem]) -> SettingsError:
-    return InvalidSettings(locate_problems(settings, problems), problems)
+        raise InvalidSettings(settings, [Problem(str(error), setting.place)]) from None
 
 
 def locate_problems(settings: Settings, problems: Iterable[Problem]) -> list[str]:

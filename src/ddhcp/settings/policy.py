@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
-from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 from itertools import product
 from typing import TypeVar
 
@@ -446,7 +446,7 @@ def _subnet(entry: Entry) -> core.Subnet:
         network=_network(network),
         name=entry.get(dhcp.NAME) or "",
         ranges=_ranges(entry.get(dhcp.SUBNET_RANGES)),
-        routers=_addresses(entry.get(dhcp.SUBNET_ROUTERS)),
+        routers=tuple(Address(int(router)) for router in entry.get(dhcp.SUBNET_ROUTERS)),
         relays=_networks(entry.get(dhcp.SUBNET_RELAYS)),
         only=entry.get(dhcp.SUBNET_ONLY),
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
@@ -499,10 +499,6 @@ def _ranges(spans: Iterable[AddressRange | Range6]) -> tuple[core.AddressRange, 
 
 def _ranges6(spans: Iterable[AddressRange | Range6]) -> tuple[Range6, ...]:
     return tuple(span for span in spans if isinstance(span, Range6))
-
-
-def _addresses(addresses: Iterable[IPv4Address]) -> tuple[Address, ...]:
-    return tuple(Address(int(address)) for address in addresses)
 
 
 def _network(network: IPv4Network) -> core.Network:

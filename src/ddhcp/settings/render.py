@@ -87,8 +87,7 @@ def _example_table(setting: Setting[object]) -> str:
 
 
 def _example_entries(entries: Entries) -> str:
-    text = f"{entries.help} (reload)" if entries.reloadable else entries.help
-    rows = [f"{_comment(text)}\n#[[{entries.name}]]"]
+    rows = [_comment(f"{entries.help} (reload)"), f"#[[{entries.name}]]"]
     for setting in entries.settings:
         value = entries.example.get(setting.name, setting.example)
         about = f"{setting.help}. Value: {setting.kind.description}. Default: {default_of(setting)}."
@@ -96,13 +95,9 @@ def _example_entries(entries: Entries) -> str:
             rows.append(_comment(f"{setting.name}: {about}"))
         else:
             rows.append(f"{_comment(about)}\n#{setting.name} = {toml(value)}")
-    if entries.profile:
-        rows.append(_comment(f"These keys of [dhcp] can be overridden here: {_names(entries.profile)}."))
+    overrides = ", ".join(setting.name for setting in entries.profile)
+    rows.append(_comment(f"These keys of [dhcp] can be overridden here: {overrides}."))
     return "\n".join(rows)
-
-
-def _names(settings: Iterable[Setting[object]]) -> str:
-    return ", ".join(setting.name for setting in settings)
 
 
 # --- reference --------------------------------------------------------------------------------------

@@ -84,8 +84,7 @@ class Entries:
     help: str
     settings: tuple[Setting[object], ...]
     most: int  # the largest number of such tables
-    profile: tuple[Setting[object], ...] = ()
-    reloadable: bool = False
+    profile: tuple[Setting[object], ...]
     example: Mapping[str, object] = field(default_factory=dict)
     required: tuple[str, ...] = ()
 
@@ -170,14 +169,13 @@ class Settings:
     def with_values_from(self, other: Settings, keys: Iterable[str], tables: Iterable[str]) -> Settings:
         """Return a copy of the settings with ``keys`` and ``tables`` taken from ``other``, even if unset there."""
         given = dict(self.given)
-        sources = dict(self.sources)
         entries = dict(self.entries)
         for key in keys:
             given.pop(key, None)
             if key in other.given:
                 given[key] = other.given[key]
         taken = set(keys)
-        sources = {key: source for key, source in sources.items() if not _is_under(key, taken)}
+        sources = {key: source for key, source in self.sources.items() if not _is_under(key, taken)}
         sources |= {key: source for key, source in other.sources.items() if _is_under(key, taken)}
         for table in tables:
             entries.pop(table, None)

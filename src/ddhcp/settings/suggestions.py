@@ -6,12 +6,11 @@ DHCP server uses, or be a DHCP option.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from ..dhcp import option_code, option_name
 from .schema import ENTRIES, SETTINGS, TABLES
 from .value_types import did_you_mean
 
+_ENTRY_NAMES = [entries.name for entries in ENTRIES]
 # The equivalent keys of other DHCP servers.
 _FOREIGN_KEY_NAMES = {
     "address6": "address",
@@ -54,13 +53,14 @@ def unknown_key_message(name: str, table: str) -> str:
     for meant in (normalised, equivalent):
         if meant in siblings:
             return f"unknown key; did you mean {meant}?"
-        if any(entries.name == meant for entries in ENTRIES):
+        if meant in _ENTRY_NAMES:
             return f"{meant} is a table of its own; write it [[{meant}]]"
     for meant in (normalised, equivalent):
         if places := _tables_accepting(meant):
             return f"{meant} belongs {places}"
     if option:
-        return f"{option} is an option; write it {_options_of(table)}"
+        where = "as options = { NAME = VALUE } there" if table in _ENTRY_NAMES else "in [options]"
+        return f"{option} is an option; write it {where}"
     return "unknown key" + (did_you_mean(name, siblings) or _suggest_from_other_tables(name))
 
 
@@ -76,23 +76,19 @@ def _keys_of(table: str) -> list[str]:
         if entries.name == table:
             return [setting.name for setting in (*entries.settings, *entries.profile)]
     keys = [setting.name for setting in SETTINGS if setting.table == table]
-    return keys if table else [*keys, *(name for name in TABLES if name), *(entries.name for entries in ENTRIES)]
+    return keys if table else [*keys, *(name for name in TABLES if name), *_ENTRY_NAMES]
 
 
 def _tables_accepting(name: str) -> str:
     """Describe the TOML tables that accept the key ``name``, or return ""."""
     tables = [setting.table for setting in SETTINGS if setting.name == name and setting.key not in TABLES]
     if tables:
-        return _joined(
+        return " or ".join(
             f"in [{table}]" if table else "at the top of the file, before the first [table]" for table in tables
         )
-    return _joined(
+    return " or ".join(
         f"in a [[{entries.name}]]" for entries in ENTRIES if any(setting.name == name for setting in entries.settings)
     )
-
-
-def _joined(places: Iterable[str]) -> str:
-    return " or ".join(places)
 
 
 def _option(name: str) -> str:
@@ -101,12 +97,6 @@ def _option(name: str) -> str:
         return option_name(option_code(name)) if not name.isdecimal() else ""
     except ValueError:
         return ""
-
-
-def _options_of(table: str) -> str:
-    if any(entries.name == table for entries in ENTRIES):
-        return "as options = { NAME = VALUE } there"
-    return "in [options]"
 
 
 def _suggest_from_other_tables(name: str) -> str:
