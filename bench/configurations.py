@@ -10,8 +10,9 @@ from pathlib import Path
 
 from bench import kea, postgres
 from bench.network import GIADDR, LONG_LINE, PREFIX6, RELAYED, server_address
-from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, KEA_SYNCED, PURE, UNPROBED, WITH_HISTORY, Scenario
+from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, KEA_SYNCED, NO_HISTORY, PURE, UNPROBED, Scenario
 from bench.servers import ADDRESS, INTERFACE, LEASE_TIME_S, compiled_environment, daemon_command, program
+from ddhcp.setup.policy_questions import USUAL_HISTORY
 
 DOMAIN = "bench.example"
 DNS_PORT = 1053
@@ -33,6 +34,7 @@ class Place:
     home: Path
     key: str
     more_settings: str = ""  # the end of ddhcp's file, with {home} for the directory
+    history: str = USUAL_HISTORY  # as `ddhcp init` sets it on a LAN
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,8 +50,9 @@ def host(number: int) -> tuple[str, str]:
     return f"host{number}", str(ADDRESS.network[256 + number])
 
 
-def _ddhcp_settings(scenario: Scenario) -> list[str]:
-    lines = [f"dhcp.lease-time = {LEASE_TIME_S}"]
+def _ddhcp_settings(place: Place) -> list[str]:
+    scenario = place.scenario
+    lines = [f"dhcp.lease-time = {LEASE_TIME_S}", f'store.history = "{place.history}"']
     if scenario.writes_renewals:
         lines.append("store.renewal-slack = 0")
     if scenario.is_routed:
@@ -71,9 +74,7 @@ def _ddhcp_settings(scenario: Scenario) -> list[str]:
 
 def _pure(place: Place) -> Start:
     home = place.home
-    (home / "ddhcp.toml").write_text(
-        "\n".join([*_ddhcp_settings(place.scenario), place.more_settings.format(home=home)])
-    )
+    (home / "ddhcp.toml").write_text("\n".join([*_ddhcp_settings(place), place.more_settings.format(home=home)]))
     (home / "key").touch(0o600)
     (home / "key").write_text(place.key)
     options: list[object] = ["-c", INTERFACE, "-i", INTERFACE, "-N", ADDRESS.network, "--config", home / "ddhcp.toml"]
@@ -86,8 +87,8 @@ def _ddhcp(place: Place) -> Start:
     return Start(start.command, start.environment | compiled_environment())
 
 
-def _with_history(place: Place) -> Start:
-    return _ddhcp(replace(place, more_settings='store.history = "30d"'))
+def _no_history(place: Place) -> Start:
+    return _ddhcp(replace(place, history="0"))
 
 
 def _unprobed(place: Place) -> Start:
@@ -163,5 +164,5 @@ def _echo(place: Place) -> Start:
 
 STARTS: dict[str, Callable[[Place], Start]] = {
     DDHCP: _ddhcp, PURE: _pure, KEA: _kea, ISC: _isc, DNSMASQ: _dnsmasq, CEILING: _echo,
-    UNPROBED: _unprobed, WITH_HISTORY: _with_history, KEA_SYNCED: _kea_synced,
+    UNPROBED: _unprobed, NO_HISTORY: _no_history, KEA_SYNCED: _kea_synced,
 }  # fmt: skip

@@ -25,7 +25,6 @@ from bench.scenarios import (
     RELAYED,
     SCENARIOS,
     SINGLE,
-    WITH_HISTORY,
     Scenario,
 )
 from bench.sections import FURTHER_RESULTS, MARK, paragraph, replace_section, table
@@ -306,16 +305,16 @@ def _rough_rate(results: Results, scenario: Scenario, program: str) -> str:
 
 
 def _headlines(results: Results) -> str:
-    """Return the README's paragraph on speed. It begins with the lease history on, since that is the default."""
+    """Return the README's paragraph on speed."""
     machine = results["machine"]
     rate = partial(_rough_rate, results)
     return paragraph(
-        f"**Speed.** With the lease history that `ddhcp init` turns on, one server takes {rate(SINGLE, WITH_HISTORY)} "
-        f"new clients a second, and a pair {rate(PAIR, WITH_HISTORY)}. Kea {machine['kea']}, which neither probes "
-        f"addresses nor syncs each lease, takes {rate(SINGLE, SINGLE.rival)} and {rate(PAIR, PAIR.rival)}. "
-        f"Without the history, ddhcp takes {rate(SINGLE, DDHCP)} and {rate(PAIR, DDHCP)}, or {rate(SINGLE, PURE)} and "
-        f"{rate(PAIR, PURE)} in pure Python. For DHCPv6, one server then takes {rate(IPV6, DDHCP)}, and Kea "
-        f"{rate(IPV6, IPV6.rival)}. The [benchmark](docs/explanation/performance.md) measured {build_name(machine)}."
+        f"**Speed.** With the lease history that `ddhcp init` turns on, one server takes {rate(SINGLE, DDHCP)} "
+        f"new clients a second, and a pair {rate(PAIR, DDHCP)}, or {rate(SINGLE, PURE)} and {rate(PAIR, PURE)} in pure "
+        f"Python. Kea {machine['kea']}, which neither probes addresses nor syncs each lease, takes "
+        f"{rate(SINGLE, SINGLE.rival)} and {rate(PAIR, PAIR.rival)}. "
+        f"For DHCPv6, one server takes {rate(IPV6, DDHCP)}, and Kea {rate(IPV6, IPV6.rival)}. "
+        f"The [benchmark](docs/explanation/performance.md) measured {build_name(machine)}."
     )
 
 

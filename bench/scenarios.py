@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 DDHCP, PURE, KEA, ISC, DNSMASQ, CEILING = "ddhcp", "ddhcp-py", "kea", "isc-dhcpd", "dnsmasq", "ceiling"
-UNPROBED, WITH_HISTORY, KEA_SYNCED = "ddhcp-unprobed", "ddhcp-history", "kea-postgresql"
+UNPROBED, NO_HISTORY, KEA_SYNCED = "ddhcp-unprobed", "ddhcp-no-history", "kea-postgresql"
 PROGRAM_TITLES = {
     DDHCP: "ddhcp", PURE: "ddhcp in pure Python", KEA: "Kea", ISC: "ISC dhcpd", DNSMASQ: "dnsmasq",
-    UNPROBED: "ddhcp without probes", WITH_HISTORY: "ddhcp with the lease history",
+    UNPROBED: "ddhcp without probes", NO_HISTORY: "ddhcp without the lease history",
     KEA_SYNCED: "Kea on PostgreSQL, which syncs", CEILING: "an echo: the generator's limit",
 }  # fmt: skip
 
@@ -41,10 +41,10 @@ SINGLE = Scenario(
     "single",
     "one server",
     writes_renewals=True,
-    variants=(WITH_HISTORY, UNPROBED, PURE, KEA_SYNCED),
+    variants=(NO_HISTORY, UNPROBED, PURE, KEA_SYNCED),
     others=(ISC, DNSMASQ, CEILING),
 )
-PAIR = Scenario("pair", "a pair", 2, writes_renewals=True, variants=(WITH_HISTORY, PURE))
+PAIR = Scenario("pair", "a pair", 2, writes_renewals=True, variants=(PURE,))
 UNWRITTEN = Scenario("unwritten", "one server", is_brief=True)
 UNWRITTEN_PAIR = Scenario("unwritten-pair", "a pair", 2, is_brief=True)
 RELAYED = Scenario("relayed", "one server, relayed", is_relayed=True, times_first_client=True)

@@ -12,7 +12,7 @@ from bench.configurations import STARTS, Place
 from bench.machine import describe, machine, other_cpu_s
 from bench.rounds import NAMES, Job, rows, shortcomings
 from bench.run import JobError, measure, run_job
-from bench.scenarios import DDHCP, KEA, KEA_SYNCED, SINGLE, UNWRITTEN
+from bench.scenarios import DDHCP, KEA, KEA_SYNCED, NO_HISTORY, PURE, SINGLE, UNWRITTEN
 from bench.statistics import Spread, quantile_ms, ratios, spread
 
 from bench import run
@@ -136,6 +136,13 @@ def test_only_the_rows_of_written_renewals_have_no_slack(tmp_path: Path, scenari
     STARTS[DDHCP](Place(scenario, 0, tmp_path, "5a" * 32))
     settings = parse((tmp_path / "ddhcp.toml").read_bytes(), "ddhcp.toml")
     assert (settings[schema.RENEWAL_SLACK] > 0) == has_slack
+
+
+@pytest.mark.parametrize(("program", "has_history"), [(DDHCP, True), (PURE, True), (NO_HISTORY, False)])
+def test_only_one_variant_lacks_the_lease_history(tmp_path: Path, program: str, has_history: bool) -> None:
+    STARTS[program](Place(SINGLE, 0, tmp_path, "5a" * 32))
+    settings = parse((tmp_path / "ddhcp.toml").read_bytes(), "ddhcp.toml")
+    assert (settings[schema.HISTORY] > 0) == has_history
 
 
 @pytest.mark.parametrize("program", sorted(STARTS.keys() - {KEA, KEA_SYNCED}))  # only `make bench` unpacks Kea

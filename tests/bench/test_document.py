@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from bench.document import PAGES, SECTIONS, fill, main, report
 from bench.rounds import rows
-from bench.scenarios import PURE, WITH_HISTORY
+from bench.scenarios import PURE
 from bench.sections import END, MARK
 
 README = PAGES[-1].read_text()
@@ -89,14 +89,13 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
         run["acquire"] = {"per_s": 500}
     for run in found["runs"][f"single {PURE}"]:
         run["acquire"] = {"per_s": 308}
-    for run in found["runs"][f"single {WITH_HISTORY}"]:
+    for run in found["runs"]["single ddhcp"]:
         run["acquire"] = {"per_s": 1700}
     status, page = write(found)
     assert status == 0
     assert "compiled build of ddhcp 0.5.0 and Kea 3.0.4." in page
-    assert "one server takes 1,700 new clients a second, and a pair 2,000. Kea 3.0.4," in page
-    assert "takes 1,000 and 1,000. Without the history, ddhcp takes 2,000 and 2,000, or 310 and 2,000 in pure" in page
-    assert "one server then takes 500, and Kea 1,000." in page
+    assert "one server takes 1,700 new clients a second, and a pair 2,000, or 310 and 2,000 in pure Python." in page
+    assert "takes 1,000 and 1,000. For DHCPv6, one server takes 500, and Kea 1,000." in page
     assert "measured the compiled build of ddhcp 0.5.0." in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
@@ -148,7 +147,7 @@ def test_the_headlines_admit_a_lower_median_although_rounds_disagree(write) -> N
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "ddhcp takes 2,000 and 900," in write(found)[1]
+    assert "2,000 new clients a second, and a pair 900," in write(found)[1]
 
 
 def test_written_and_unwritten_renewals_stand_apart() -> None:
