@@ -14,6 +14,7 @@ from bench import kea
 from bench.servers import is_compiled
 from bench.statistics import quantile_ms
 from ddhcp import __version__
+from ddhcp.core import node
 from ddhcp.sim.evaluation.commit import measured_commit
 
 # Read at the start: a benchmark that writes its page edits the checkout.
@@ -49,6 +50,11 @@ def machine(directory: Path) -> dict[str, object]:
 def build_name(found: Mapping[str, Any]) -> str:
     """Name the build of ddhcp in the result of :func:`machine`."""
     return f"the {'compiled' if found['is_compiled'] else 'pure Python'} build of ddhcp {found['version']}"
+
+
+def imported_build() -> str:
+    """Name the build of ddhcp that this process has imported."""
+    return build_name({"is_compiled": not node.__file__.endswith(".py"), "version": VERSION})
 
 
 def describe(found: Mapping[str, Any]) -> str:

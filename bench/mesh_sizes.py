@@ -11,9 +11,8 @@ from collections.abc import Mapping
 
 from tests.support.object_sizes import reachable_bytes
 
-from bench.machine import VERSION, processor
+from bench.machine import imported_build, processor
 from bench.sections import paragraph, publish, table
-from ddhcp.core import node
 from ddhcp.sim.evaluation.mesh import START_S, Mesh, Run
 from ddhcp.sim.evaluation.single_events import DOWN_S, REBOOT_S, TOGETHER_S
 from ddhcp.sim.evaluation.slow_router import rejoin
@@ -84,9 +83,8 @@ def section(ours: Mapping[int, Figures], classic: Mapping[int, Figures]) -> str:
         for name, title in _OF_BOTH.items()
     ]
     rows += [[title, *(_number(each[name]) for each in ours.values())] for name, title in _OF_DDHCP.items()]
-    build = "pure Python" if node.__file__.endswith(".py") else "compiled"
     machine = f"{processor()}, Python {platform.python_version()}"
-    note = f"The figures are for the {build} build of ddhcp {VERSION}. Machine: {machine}."
+    note = f"The figures are for {imported_build()}. Machine: {machine}."
     return f"{table(['nodes', *map(_number, ours)], rows)}\n\n{paragraph(note)}"
 
 

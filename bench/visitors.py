@@ -12,7 +12,7 @@ from typing import Any
 from tests.support.object_sizes import reachable_bytes
 from tests.support.virtual_swarm import VirtualSwarm
 
-from bench.machine import VERSION
+from bench.machine import imported_build
 from bench.sections import paragraph, publish, table
 from ddhcp.core import NodeConfig, Pool, events
 from ddhcp.daemon.names.config import NamesConfig
@@ -138,7 +138,7 @@ def measure(visitors: int, replaced: int, directory: Path) -> str:
         if mesh.visitors in (FIRST_VISITORS, visitors // 2, visitors):
             rows.append(mesh.row())
     note = paragraph(
-        f"The figures are for ddhcp {VERSION} and Python {platform.python_version()} on {platform.machine()}."
+        f"The figures are for {imported_build()} and Python {platform.python_version()} on {platform.machine()}."
     )
     return f"{table(['visitors', 'replaced nodes', 'the core, MB', 'with a hosts file, MB'], rows)}\n\n{note}"
 
