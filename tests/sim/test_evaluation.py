@@ -141,10 +141,9 @@ def test_the_sentence_on_air_has_the_ratios_of_the_table() -> None:
         return {"air bytes": 1000 if run.kind == "classic" else run.nodes + 500 * (scenario == "aged-day")}
 
     results = made_up(air)
-    sentence = "0.00 / 0.50 with 2 nodes, 0.10 / 0.60 with 100 nodes, 0.30 / 0.80 with 300 nodes."
-    for name in ("README.md", "docs/how-to/sizing.md"):
-        published = (Path(__file__).parents[2] / name).read_text()
-        assert fill_air(published, results).partition(AIR_MARK)[2].partition(END)[0].endswith(sentence)
+    sentence = ": 0.50 with 2 nodes, 0.60 with 100 nodes, 0.80 with 300 nodes."
+    published = (Path(__file__).parents[2] / "README.md").read_text()
+    assert fill_air(published, results).partition(AIR_MARK)[2].partition(END)[0].endswith(sentence)
     assert "of ddhcpd's | 2 / 100 / 300 | 0.00 / 0.10 / 0.30 | 0.00 / 0.10 |" in page(results, [])
 
 
@@ -158,7 +157,7 @@ def test_the_readme_names_the_size_from_which_an_aged_mesh_needs_less_air_too() 
 
 def test_the_multiple_of_a_small_mesh_is_the_mean_of_its_seeds() -> None:
     results = made_up(lambda _, run: {"air bytes": 1 if run.kind == "classic" else run.seed**2})
-    assert "4.67 / 4.67 with 2 nodes, 1.00 / 1.00 with 100 nodes" in fill_air(AIR_MARK + END, results)
+    assert ": 4.67 with 2 nodes, 1.00 with 100 nodes" in fill_air(AIR_MARK + END, results)
 
 
 def test_the_page_has_the_town_and_every_single_event_for_the_recipe() -> None:

@@ -97,8 +97,9 @@ def _write(results: list[Measurement], campaigns: list[str], docs: Path) -> None
     path = docs / "development/evaluation.md"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(page(results, campaigns))
-    for summary in filter(Path.exists, (docs.parent / "README.md", docs / "how-to/sizing.md")):
-        summary.write_text(fill_air(fill_readme(summary.read_text(), results), results))
+    readme = docs.parent / "README.md"
+    if readme.exists():
+        readme.write_text(fill_air(fill_readme(readme.read_text(), results), results))
     plot_all(results, docs / "images")
 
 

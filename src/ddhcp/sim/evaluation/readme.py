@@ -1,4 +1,4 @@
-"""Summarise the evaluation in the README and the guides: a paragraph of headlines, and a sentence on air."""
+"""Summarise the evaluation in the README: a paragraph of headlines, and a sentence on air."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _WIDTH = 120
 
 
 def fill_air(text: str, results: Results) -> str:
-    """Replace a page's marked sentence on air, if it has one."""
+    """Replace the README's marked sentence on air, if it has one."""
     before, _, rest = text.partition(AIR_MARK)
     if END not in rest:
         return text
@@ -25,8 +25,8 @@ def fill_air(text: str, results: Results) -> str:
     largest_costlier = max((nodes for nodes in sizes if max(new[nodes], aged[nodes]) >= 1), default=0)
     cheaper = [nodes for nodes in sizes if nodes > largest_costlier]
     verdict = f"From {cheaper[0]} nodes on, ddhcp needs less air than ddhcpd. " if cheaper else ""
-    ratios = ", ".join(f"{new[nodes]:.2f} / {aged[nodes]:.2f} with {nodes} nodes" for nodes in sizes)
-    sentences = f"{verdict}On an ordinary day, a new / aged mesh takes this multiple of ddhcpd's air: {ratios}."
+    ratios = ", ".join(f"{aged[nodes]:.2f} with {nodes} nodes" for nodes in sizes)
+    sentences = f"{verdict}A mesh in daily use takes this multiple of ddhcpd's air: {ratios}."
     return f"{before}{AIR_MARK}{sentences}{END}{rest.partition(END)[2]}"
 
 
