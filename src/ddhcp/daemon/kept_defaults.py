@@ -17,9 +17,9 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 
-from ..core.clients.subnets.network_options import addresses_in
 from ..core.events import Surroundings
 from ..core.state.limits import remember
+from ..dhcp import addresses_in
 from ..dhcp.constants import OPT_DNS, OPT_ROUTER, THIS_SERVER
 from ..settings.options import names_this_server
 from ..settings.schema import MAX_CLIENT_INTERFACES

@@ -1,11 +1,17 @@
-"""Parse encapsulated options on demand. The parsers accept any bytes."""
+"""Parse encapsulated options and lists of addresses on demand. The parsers accept any bytes."""
 
 from __future__ import annotations
 
+from ..primitives.identifiers import Address
 from .constants import OPT_RELAY_AGENT
 
 _ENTERPRISE_SIZE = 4
 BY_ENTERPRISE = (124, 125)  # options that are divided by enterprise number (RFC 3925)
+
+
+def addresses_in(value: bytes, size: int = 4) -> list[Address]:
+    """Decode an option value as a list of addresses of ``size`` bytes each, without a truncated last one."""
+    return [Address(int.from_bytes(value[at : at + size], "big")) for at in range(0, len(value) - size + 1, size)]
 
 
 def suboptions(data: bytes, *, has_pad_and_end: bool = False) -> dict[int, bytes]:

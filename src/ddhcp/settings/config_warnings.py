@@ -12,6 +12,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from ..core.clients.subnets.boot_server import needs_boot_server
 from ..core.definitions.profile import literal_address
+from ..dhcp import addresses_in
 from ..dhcp.constants import OPT_DNS, OPT_TFTP_SERVER
 from . import dhcp, names
 from .addresses import THIS_SERVER_WORD
@@ -123,8 +124,7 @@ def _unreachable_resolvers(settings: Settings) -> Iterator[Problem]:
     # Where DNS servers can be: the option tables, the code in those tables, and the bytes per address.
     for tables, code, size in ((in_both, OPT_DNS, 4), (in_both, IPV6_PART + OPT_DNS, 16), (in_dhcp6, DNS_SERVERS, 16)):
         for place, options in tables:
-            value = options.get(code, b"")
-            servers = (ip_address(value[at : at + size]) for at in range(0, len(value) - size + 1, size))
+            servers = (ip_address(each.to_bytes(size)) for each in addresses_in(options.get(code, b""), size))
             for server in (each for each in servers if is_unreachable(each) and each != _THIS_SERVER6):
                 yield Problem(f"clients cannot reach a DNS server at {server}; give its address in the network", place)
 

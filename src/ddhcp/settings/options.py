@@ -13,10 +13,9 @@ from ipaddress import IPv4Address, IPv6Address
 from ..control_protocol import options as control
 from ..control_protocol.options import encode_given
 from ..control_protocol.protocol import LEASE_TIME_OPTION
-from ..core.clients.subnets.network_options import addresses_in
 from ..core.policy import OWN_OPTIONS
 from ..dhcp import OPTIONS as DEFINITIONS
-from ..dhcp import Kind, option_code, option_text, unambiguous
+from ..dhcp import Kind, addresses_in, option_code, option_text, unambiguous
 from ..dhcp.constants import OPT_DNS, OPT_NTP_SERVERS, OPT_ROUTER, OPT_SERVER_ID, THIS_SERVER
 from .addresses import ONLY_GLOBAL, THIS_SERVER_WORD
 from .addresses6 import by_family, read_ipv6
@@ -148,7 +147,7 @@ def _packed(item: object) -> bytes:
 
 def ipv6_addresses(value: bytes) -> list[str]:
     """Format the IPv6 part of an option."""
-    return [str(IPv6Address(value[at : at + 16])) for at in range(0, len(value), 16)]
+    return [str(IPv6Address(each)) for each in addresses_in(value, 16)]
 
 
 def ipv4_part(options: Mapping[int, bytes]) -> Mapping[int, bytes]:

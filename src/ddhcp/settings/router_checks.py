@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
 
-from ..core.clients.subnets.network_options import addresses_in
-from ..dhcp import option_name, route_gateways
+from ..dhcp import addresses_in, option_name, route_gateways
 from ..dhcp.constants import OPT_CLASSLESS_ROUTES, OPT_MS_CLASSLESS_ROUTES, OPT_ROUTER, THIS_SERVER
 from . import dhcp
 from .options import code_of, is_option

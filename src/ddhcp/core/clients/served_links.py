@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import chain
 
+from ...dhcp import addresses_in
 from ...dhcp import constants as c
 from ...primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ..bindings.address_space import AddressSpace
@@ -22,7 +23,6 @@ from ..state.internal_events import ScopesRenumbered
 from .allocation.allocator import Allocator
 from .conflicts.detector import ConflictDetector
 from .subnets.client_policy import EXPECTED, PolicyResolver
-from .subnets.network_options import addresses_in
 from .subnets.subnet_selection import UNNUMBERED, networks_of
 
 

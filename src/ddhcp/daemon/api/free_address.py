@@ -12,9 +12,9 @@ from typing import Final
 
 from ...core import Node, dotted
 from ...core.address_set import Span
-from ...core.clients.subnets.network_options import addresses_in
 from ...core.host_table import is_edge
 from ...core.ipv6.prefix import ANY_LINK
+from ...dhcp import addresses_in
 from ...dhcp.constants import OPT_DNS, OPT_ROUTER
 from ...primitives.identifiers import Address
 from ...settings import Settings, dhcp

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...core import Node, dotted
-from ...core.clients.subnets.network_options import addresses_in
 from ...core.inspection.renewal_trial import request_of
 from ...core.policy import ClientClass
 from ...core.records import StoredLease
+from ...dhcp import addresses_in
 from ...dhcp.constants import OPT_DNS, OPT_ROUTER
 
 if TYPE_CHECKING:

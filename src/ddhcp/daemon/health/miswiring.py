@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...core import Node
-from ...core.clients.subnets.network_options import addresses_in
+from ...dhcp import addresses_in
 from ...dhcp.constants import OPT_ROUTER
 from ...settings import Settings, schema
 from ..links.miswiring import forwarding_faults, interface_faults

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 from ...console.phrases import listed
 from ...core import Node
 from ...core.policy import Policy
+from ...dhcp import addresses_in
 from ...dhcp import constants as c
 from ...primitives.identifiers import NodeIdentity
 from ...settings import names
@@ -114,7 +115,7 @@ def _own_resolvers(policy: Policy) -> Iterator[tuple[str, list[str]]]:
     for owner, profile in owners:
         for value, size in ((profile.options.get(c.OPT_DNS), 4), (profile.options6.get(DNS_SERVERS), 16)):
             if value:
-                yield owner, [str(ip_address(value[at : at + size])) for at in range(0, len(value) - size + 1, size)]
+                yield owner, [str(ip_address(each.to_bytes(size))) for each in addresses_in(value, size)]
 
 
 def _boot_hosts(policy: Policy) -> Iterator[str]:

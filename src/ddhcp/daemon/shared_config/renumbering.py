@@ -7,10 +7,9 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ...core import NodeConfig
 from ...core.address_set import AddressSet
-from ...core.clients.subnets.network_options import addresses_in
 from ...core.policy import Policy
 from ...core.pool import MIN_PREFIX_LEN
-from ...dhcp import OPTIONS, Kind, option_name
+from ...dhcp import OPTIONS, Kind, addresses_in, option_name
 from ...dhcp.constants import OPT_ROUTER, OPT_SUBNET_MASK
 from .entries import SUBNET
 from .records import Record, RecordMap

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from ....dhcp import addresses_in
 from ....dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
 from ....dhcp6 import Message, is_link_local
 from ....dhcp6.constants import OPT_DNS_SERVERS, OPT_INTERFACE_ID
@@ -280,5 +281,5 @@ def _infrastructure(policy: Policy) -> set[int]:
     relays = [*policy.relays6, *(relay for subnet in policy.subnets6 for relay in subnet.relays)]
     profiles = [policy.everyone, *(subnet.profile for subnet in policy.subnets6)]
     lists = [profile.options6.get(code, b"") for profile in profiles for code in _SERVER_LISTS]
-    servers = {int.from_bytes(each[at : at + 16], "big") for each in lists for at in range(0, len(each), 16)}
-    return servers | {relay.first for relay in relays if relay.length == BITS}
+    servers = {address for each in lists for address in addresses_in(each, 16)}
+    return {relay.first for relay in relays if relay.length == BITS} | servers

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from ....dhcp import Message, OptionSet, keys, option_name, suboptions
+from ....dhcp import Message, OptionSet, addresses_in, keys, option_name, suboptions
 from ....dhcp import constants as c
 from ....primitives.identifiers import HOME_SCOPE, Address, ScopeNumber
 from ...events import ClientLink
@@ -27,7 +27,7 @@ from ...state.relation import has_hardware
 from ...views import GivenOption, NetworkView
 from ..classification.reservations import ReservationIndex
 from .boot_server import default_boot_server
-from .network_options import FROM_NETWORK, HOST_MASK, addresses_in, default_broadcast, network_options, own_address
+from .network_options import FROM_NETWORK, HOST_MASK, default_broadcast, network_options, own_address
 from .subnet_selection import SubnetSelector
 
 MAX_CACHED: Final = 4096  # cached policies, beside two for each scope

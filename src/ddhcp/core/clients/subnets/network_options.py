@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from ....dhcp import addresses_in, default_gateway, routes_through
 from ....dhcp import constants as c
-from ....dhcp import default_gateway, routes_through
 from ....primitives.identifiers import Address
 from ...events import ClientLink
 from ...policy import Network, Subnet
@@ -156,11 +156,6 @@ def _name_servers(network: Network, link: ClientLink | None, *, has_router: bool
         return GivenOption(_bytes([own]), f"{DEFAULT}this server, which has a name server")
     servers = [server for server in host.name_servers if server in network or has_router]
     return GivenOption(_bytes(servers), f"{DEFAULT}the name servers that this server uses itself") if servers else None
-
-
-def addresses_in(value: bytes) -> list[Address]:
-    """Decode an option value as a list of IPv4 addresses."""
-    return [Address(int.from_bytes(value[at : at + 4], "big")) for at in range(0, len(value) - 3, 4)]
 
 
 def _bytes(addresses: Iterable[int]) -> bytes:
