@@ -58,6 +58,14 @@ def test_of_two_devices_in_one_second_the_later_keeps_its_period(at):
         assert times([row for row in combined(rows, bridges=True) if row.mac == LAPTOP]) == [(9.7, 99)]
 
 
+@pytest.mark.parametrize(
+    ("began_at", "heard_at", "ended_at"), [(10, 11, 10.6), (10, 10, 99), (9, 11, 99)], ids=["later", "same", "apart"]
+)
+def test_of_two_devices_that_came_within_a_second_in_a_cut_the_one_heard_last_stays(began_at, heard_at, ended_at):
+    own, peers = HistoryRow(1, PHONE, 10.6, 10.6, 99), HistoryRow(1, LAPTOP, began_at, heard_at, 99)
+    assert times([row for row in combined([own, peers]) if row.mac == PHONE]) == [(10.6, ended_at)]
+
+
 @pytest.mark.parametrize(("heard_at", "ended_at"), [(10, 99), (0, 10)])
 def test_a_device_that_came_and_went_ends_only_a_period_that_was_not_heard_of_then(heard_at, ended_at):
     rows = [HistoryRow(1, PHONE, 0, heard_at, 99), HistoryRow(1, LAPTOP, 10, 10, 10)]

@@ -82,6 +82,9 @@ def combined(rows: Iterable[HistoryRow], *, bridges: bool = False, joins: bool =
         changed = []
         is_new = not row.is_end_mark
         for period in latest.get(row.address, ()):
+            # Peers report whole seconds. Of two devices that came within a second, the one heard last has stayed.
+            if is_new and row.mac != period.mac and row.heard_at < min(period.heard_at, period.began_at + 1):
+                row = row._replace(ended_at=row.heard_at)
             if is_new and _continues(period, row, bridges):
                 changed.append(_joined(period, row) if joins else period)
                 is_new = not joins
