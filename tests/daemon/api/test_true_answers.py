@@ -299,6 +299,23 @@ def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed, dow
     assert counts(lan) == {2}
 
 
+@pytest.mark.parametrize("lease_s", [600, 14400], ids=["unwritten", "written"])
+def test_a_lease_that_was_renewed_in_a_cut_is_listed_as_running_after_a_crash(lan, lease_s):
+    lan.set_lease_time(lease_s)
+    assert lan.boot(1, at=0)
+    assert lan.keep_renewing([1], lease_s, at=0) == {lease_s}
+    lan.partition()
+    assert lan.keep_renewing([1], lease_s, at=0) == {lease_s}
+    assert lan.renew([1], at=0) == {lease_s}
+    lan.kill(0)
+    lan.partition(False)
+    lan.start(0)
+    lan.manage_anew(0)
+    for server in lan.servers:
+        assert [state for state, _ in states_and_servers(server)] == ["leased"]
+    assert counts(lan) == {1}
+
+
 def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(lan):
     assert lan.boot(1)
     lan.keep_renewing([1], 5 * 3600)

@@ -41,6 +41,7 @@ class Restorer(Component):
         self._order = order
         self._own_blocks = own_blocks
         self._publisher = publisher
+        self._was_cut_off = False  # from all partners, when the last run ended
 
     def restore(self, event: Start, now: float) -> None:
         """Load all address blocks of the pool. Rows outside it stay in the store, in case their subnet returns."""
@@ -55,6 +56,8 @@ class Restorer(Component):
             if any(member.node == SELF and member.state != DOWN for member in stored.members)
         }
         is_alone = not self._sharing.is_shared
+        partners = [peer for peer in event.peers if peer.partner_address]
+        self._was_cut_off = bool(partners) and all(peer.silent_s or peer.is_down for peer in partners)
         self._leases.begin_restoring()
         for index in {**claims, **sets, **rows}:
             if pool.has_block(index) and self._table.state(index) is BlockState.FREE:
@@ -130,7 +133,8 @@ class Restorer(Component):
         lease.ending = stored_ending(row.released_at, row.has_agreed, now)
         lease.stamp = row.stamp
         lease.peer_stamps = row.peer_stamps
-        if row.stamp == NO_STAMP:
+        # A new stamp tells the partners that there may have been a renewal which no store has.
+        if row.stamp == NO_STAMP or (self._was_cut_off and row.held_until > row.expires_at):
             self._order.stamp(lease)
         if lease.state is LEASED:
             lease.stored_end = row.expires_at
