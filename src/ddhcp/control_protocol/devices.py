@@ -36,8 +36,8 @@ def device_id(lease: Row, same_mac: Iterable[Row]) -> str:
 
 
 def _is_other_device(lease: Row, other: Row) -> bool:
-    """Return whether ``other``, a lease with the same MAC address, is a running lease of a different device."""
-    if other is lease or other["state"] != "leased" or not other.get("client_id"):
+    """Return whether ``other``, a lease with the same MAC address, is a running or reserved one of another device."""
+    if other is lease or not (other["state"] == "leased" or other.get("reserved")) or not other.get("client_id"):
         return False
     identifiers = {client_ids.client_id_of(lease), client_ids.client_id_of(other)}
     if len(identifiers) == 1:

@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Protocol, cast
 
+from ..console.addresses import read_mac
 from ..console.durations import duration
 from .client_ids import device_of, identifiers_of, read_client_id, read_forms
 from .client_search import Row, address_order
 from .devices import latest_first
-from .name_lookup import holders, is_called, only_device, relevant
+from .name_lookup import holders, is_called, only_device, relevant, without_guests
 
 if TYPE_CHECKING:
     from . import replies
@@ -37,10 +38,15 @@ class Source(Protocol):
 async def explain(source: Source, subject: str) -> replies.Explanation:
     """Explain how an address or client is served. Raises :class:`AmbiguousName`, or an error of the source."""
     explained = await source.local_explanation(subject)
+    known_as = None
     if isinstance(explained, Exception) or explained.get("is_called"):  # only the leases can tell whom the name means
         known_as = await _resolved(source, subject)
-        if known_as:
-            explained = await source.local_explanation(known_as)
+    elif "reservation" in explained and not read_mac(subject):
+        same_mac = await source.leases_about(explained["mac"], 4)
+        if (own := without_guests(same_mac)) != same_mac:
+            known_as = latest_first(own)[0]["address"]
+    if known_as:
+        explained = await source.local_explanation(known_as)
     if isinstance(explained, Exception):
         raise explained
     leases = []
@@ -72,7 +78,7 @@ async def _resolved(source: Source, name: str) -> str | None:
 
     The daemon's own ``explain`` cannot look up such a name.
     """
-    leases = relevant(list(filter(_name_filter(name), await source.leases_about(name, 4))))
+    leases = relevant(without_guests(list(filter(_name_filter(name), await source.leases_about(name, 4)))))
     if not leases:
         return only_device(name, {row["duid"]: row["address"] for row in relevant(await source.leases_about(name, 6))})
     if len({row.get("called") for row in leases}) == 1 and "called" in leases[0]:

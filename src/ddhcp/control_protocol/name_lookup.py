@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Final, TypeVar
 
-from .client_ids import Row
+from .client_ids import Row, client_id_of
 from .devices import device_id, running
 
 T = TypeVar("T")
@@ -36,6 +36,13 @@ def is_called(name: str, *known: str | None) -> bool:
 def relevant(leases: Sequence[R]) -> Sequence[R]:
     """Of the leases with one name, return the running ones, or all if none runs."""
     return [lease for lease in leases if lease["state"] == "leased"] or leases
+
+
+def without_guests(leases: Sequence[R]) -> list[R]:
+    """Leave out the clients, such as containers, that share the MAC address of a reserved address's last holder."""
+    hosts = {(lease["mac"], client_id_of(lease)) for lease in leases if lease.get("reserved")}
+    macs = {mac for mac, _ in hosts}
+    return [lease for lease in leases if lease["mac"] not in macs or (lease["mac"], client_id_of(lease)) in hosts]
 
 
 def holders(leases: Iterable[Row]) -> dict[str, Row]:

@@ -16,7 +16,7 @@ from ..control_protocol import client_ids, commands
 from ..control_protocol.client_search import with_vendor
 from ..control_protocol.devices import device_id, host_identifiers, latest_first, lease_identifiers, running
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
-from ..control_protocol.name_lookup import holders, is_ambiguity, is_called, only_device, relevant
+from ..control_protocol.name_lookup import holders, is_ambiguity, is_called, only_device, relevant, without_guests
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 from .lease_commands import query_all_nodes, warn_missing
@@ -133,7 +133,11 @@ class ClientLookup:
 
     def active_leases(self, device: DeviceNames) -> list[client_ids.Row]:
         """Return the active IPv4 leases of a device, the most recently granted first."""
-        return running(row for name in device for row in self.leases_of(name))
+        return running(self.meant([row for name in device for row in self.leases_of(name)]))
+
+    def meant(self, leases: list[replies.Lease]) -> list[replies.Lease]:
+        """Of the leases of some MAC addresses, return those that the subject means: a reserved name means no guest."""
+        return without_guests(leases) if self.is_name and self.reservations else leases
 
     @cached_property
     def leases6(self) -> list[Object]:

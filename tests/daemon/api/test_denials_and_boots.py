@@ -272,3 +272,56 @@ def test_a_container_is_not_listed_under_the_names_of_its_host(lan):
     assert [(*row["addresses"], row["hostname"], row["label"]) for row in get(lan)["devices"]] == expected
     for server in lan.servers:
         assert [(row["address"], row["hostname"], row["label"]) for row in server.json("leases")["clients"]] == expected
+
+
+NAS, BOX = {c.OPT_CLIENT_ID: b"\1" + mac(1)}, {c.OPT_CLIENT_ID: b"\0box", c.OPT_HOSTNAME: b"box"}
+
+
+def host_and_container(lan, container=BOX):
+    """Returns their addresses. The container asks with the host's MAC address, and is the last to renew."""
+    lan.servers[0].ask("config-merge", toml='store.history = "1d"')
+    host, guest = (dotted(boot(lan, options).yiaddr) for options in (NAS, container))
+    reservation = f'{{ mac = "{DEVICE}", address = "{host}", hostname = "nas", name = "Storage" }}'
+    configure(lan, f'store.history = "1d"\nreservation = [{reservation}]')
+    assert dotted(boot(lan, container).yiaddr) == guest
+    return host, guest
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("name", ["nas", "Storage"])
+def test_a_reserved_name_does_not_mean_the_hosts_container(lan, name):
+    host, guest = host_and_container(lan)
+    for server in lan.servers:
+        explained = server.json("explain", name)
+        assert [row["address"] for row in explained["clients"]] == [host]
+        assert guest not in json.dumps([explained["because"], explained["decisions"]])
+        assert {row["address"] for row in server.json("history", name)["history"]} == {host}
+    assert {row["address"] for row in server.json("history", DEVICE)["history"]} == {host, guest}
+    assert server.json("release", name)["released"] == host
+    lan.pass_time(5)
+    assert "no active lease" in server.ctl("release", name, status=2)
+    assert guest not in said(server, name)
+    for subject, address in {name: host, "box": guest}.items():
+        assert {row["address"] for row in server.json("history", subject)["history"]} == {address}
+    assert server.json("release", "box")["released"] == guest
+
+
+@pytest.mark.slow
+def test_a_container_that_sends_its_hosts_name_is_not_released_by_it(lan):
+    host, _ = host_and_container(lan, BOX | {c.OPT_HOSTNAME: b"nas"})
+    server = lan.servers[1]
+    assert server.json("explain", "nas")["address"] == host
+    assert server.json("release", "nas")["released"] == host
+    server.ctl("release", "nas", status=2)
+
+
+def test_explain_keeps_the_requests_of_a_host_and_its_container_apart(lan):
+    host_and_container(lan)
+    server = lan.servers[0]
+    assert "It gets these options" in said(server, "box")
+    assert "nas" not in said(server, "box")
+    assert "reserves" not in said(server, "box")
+    assert "Its last request" not in said(server, "nas")
+    boot(lan, NAS)
+    assert "host-name nas" in said(server, "nas")
+    assert "Its last request" not in said(server, "box")

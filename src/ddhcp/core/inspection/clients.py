@@ -96,8 +96,8 @@ class ClientInspection(Component):
         return reason
 
     def is_beside_its_host(self, lease: StoredLease, host: Reservation) -> bool:
-        """Return whether a lease's client shares the MAC address of a reserved host that has its address."""
-        holder = None if host.address is None else self._leases.binding(host.address)
+        """Return whether a lease's client shares the MAC address of a reserved host that last had its address."""
+        holder = None if host.address is None else self._leases.at(host.address)
         if holder is None or relation(holder, lease.identity, lease.chaddr) is not OTHER_IDENTIFIER:
             return False
         return self._subnets.network_at(holder.address) == self._subnets.network_at(lease.address)

@@ -369,7 +369,7 @@ class Api:
         explained = explain_address(self._node, address, now, row)
         lease = self._node.inspect.record(address) if address < FIRST_SLOT else None  # a higher one would be a slot
         if lease is not None and lease.state in ("leased", "offered"):
-            explained["because"] += describe_request(self._node, lease.chaddr)
+            explained["because"] += describe_request(self._node, lease.chaddr, lease)
         if lease is not None and lease.state == "leased":
             explained = with_denial(explained, self._node, lease.chaddr, lease)
             if self._has_ipv6:
@@ -388,7 +388,8 @@ class Api:
         if host is None or host.address is None or host.address == lease.address:
             return []
         is_same_subnet = self._node.subnets.network_at(host.address) == self._node.subnets.network_at(lease.address)
-        return self._hosts.explain(lease.chaddr, lease, finder, now) if is_same_subnet else []
+        moves = is_same_subnet and not self._node.clients.is_beside_its_host(lease, host)
+        return self._hosts.explain(lease.chaddr, lease, finder, now) if moves else []
 
     def _with_dns_name(self, explained: replies.LocalExplanation, address: int) -> replies.LocalExplanation:
         if name := self.host.dns_name(address):

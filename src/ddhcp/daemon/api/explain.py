@@ -26,7 +26,7 @@ from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
 from ...core.views import BlockView
 from ...dhcp import Message, build_reply, keys
-from ...dhcp.constants import ACK
+from ...dhcp.constants import ACK, OPT_HOSTNAME
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
 from ..health.waits import why_reserved_is_withheld, why_withheld
 from ..reply_details import reply_details
@@ -280,17 +280,24 @@ def _denial(node: Node, chaddr: bytes, lease: StoredLease | None) -> str:
     return reason and f"{mac_text(chaddr)} gets no address and no renewal: {_REASONS[reason]}."
 
 
-def describe_request(node: Node, chaddr: bytes) -> list[str]:
-    """Say what a client has last sent, and what the present configuration answers to that."""
+def describe_request(node: Node, chaddr: bytes, holder: StoredLease | None = None) -> list[str]:
+    """Say what a chaddr has last sent, and what the configuration answers, unless ``holder`` is another client."""
     last = node.clients.last_request(chaddr)
     if last is None:
         return []
     request, policy = last
+    key = keys.identity(request)
+    sender = next((x for x in node.inspect.running_with(chaddr) if keys.canonical(x.identity) == key), None)
+    if sender and holder and sender.identity != holder.identity:
+        return []
     reply = build_reply(
         request, ACK, server_identifier=policy.server_id, options=policy.options, next_server=policy.next_server,
         boot_file=policy.boot_file, server_name=policy.server_name, mtu=policy.link.mtu,
     )  # fmt: skip
-    details = reply_details(request, policy, Message.decode(reply))
+    message = Message.decode(reply)
+    if sender and policy.reservation and node.clients.is_beside_its_host(sender, policy.reservation):
+        message.options.pop(OPT_HOSTNAME, None)
+    details = reply_details(request, policy, message)
     vendor = f'the vendor class "{details.vendor_class}"' if details.vendor_class else "no vendor class"
     user = f' and the user class "{details.user_class}"' if details.user_class else ""
     sentences = [f"Its last request had {vendor}{user}. Its classes: {', '.join(details.classes) or 'none'}."]
@@ -358,7 +365,8 @@ def decisions_for_address(node: Node, address: Address, lease: StoredLease | Non
     """Return the outcomes of recent DHCP requests for an address or from its client, oldest first."""
     decisions: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None and lease.chaddr != keys.NO_CHADDR:
-        of_holder = ((lease.chaddr, decision) for decision in node.decisions.of(lease.chaddr))
+        of_others = [x.address for x in node.inspect.running_with(lease.chaddr) if x.identity != lease.identity]
+        of_holder = ((lease.chaddr, x) for x in node.decisions.of(lease.chaddr) if x.address not in of_others)
         decisions = {*decisions, *of_holder}
     return sorted(decisions, key=lambda each: each[1].at)
 
