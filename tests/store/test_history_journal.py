@@ -227,9 +227,12 @@ def test_each_commit_settles_its_own_addresses_and_a_few_more(store, clock):
     assert [periods(store, each) for each in addresses[-2:]] == [[(10, 50)], [(10, 50), (DAY_S, DAY_S + 50)]]
 
 
-def test_an_entry_from_the_future_does_not_hide_when_the_node_stopped(tmp_path, clock):
-    committed(tmp_path / "store", copy(0, 5, 5), copy(2**30, 2**30, 2**31))
-    assert load_store(tmp_path / "store").history_until == BOOTED_AT + 5
+@pytest.mark.parametrize(("node", "until"), [(b"peer", 5), (b"", 9 - DAY_S)])
+def test_neither_own_entries_nor_those_from_the_future_hide_when_a_peer_was_last_heard(tmp_path, clock, node, until):
+    heard, own, future = copy(0, 5, 5), copy(8, 9, 9, LAPTOP), copy(2**30, 2**30, 2**31)
+    heard.past.node = future.past.node = node
+    committed(tmp_path / "store", heard, own, future)
+    assert load_store(tmp_path / "store").history_until == BOOTED_AT + until
 
 
 @pytest.mark.parametrize(

@@ -91,7 +91,7 @@ class StoreContents:
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
     ``was_deleted``: only the files beside the store were left. ``has_history``: the lease history is not empty.
-    ``history_until``: the Unix time of its last entry. ``history_loss``: what damage has cost it, if there was any.
+    ``history_until``: the Unix time up to which it has its peers' entries. ``history_loss``: any loss by damage.
     """
 
     blocks: list[StoredBlock] = field(default_factory=list)

@@ -43,6 +43,7 @@ _MAX_WAL_BYTES = 4 << 20
 _PREALLOCATED_BYTES = 2 << 20  # preallocated at the first commit; enough for several hundred commits
 _MIN_FREE_FACTOR = 16  # preallocate only if this multiple of the size is free
 _TIGHT_LOG_PAGES = 64  # between checkpoints while space is low, so that the log need not grow
+_LONGEST_CUT_S = 86400.0  # how far before the history's end a peer's last entry is sought; own ones go on in a cut
 _FILE_MODE = 0o600
 _CORRUPTION = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
 # What the writer needs to take a store over: the path, the pool, the offset of its timestamps from boot time, and
@@ -322,7 +323,9 @@ class SqliteStore:
         self._contents.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
         now = boot_time() + self._wall_minus_boot
         (last,) = db.execute("select max(heard_at) from past where heard_at < ?", (now,)).fetchone()
-        self._contents.history_until = last or 0.0
+        since = (last or 0.0) - _LONGEST_CUT_S
+        row = db.execute("select max(heard_at) from past where heard_at between ? and ? and node != x''", (since, now))
+        self._contents.history_until = row.fetchone()[0] or since
 
     def _written_at(self) -> float | None:
         """Return the latest modification time of the database and its log, or None if neither exists."""

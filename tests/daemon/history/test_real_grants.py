@@ -195,12 +195,18 @@ def test_a_returning_server_copies_what_it_has_missed(site, error_s):
     assert lan.periods(0, 2) == lan.periods(lan.alone(1), 2) == about(came_at, came_at + 100)
 
 
-def test_a_server_that_was_cut_off_copies_what_it_has_missed(site):
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_server_that_was_cut_off_copies_what_it_has_missed(site, restarts):
     lan = site(2)
     lan.partition()
     lan.run_for(200)
     came_at = lan.lease(1, at=0)
     lan.run_for(2 * LEASE_S)
+    if restarts:  # its own entries then end long after those that it lacks
+        lan.run_for(2 * HOUR_S)
+        lan.lease(2, at=1)
+        lan.crash(1)
+        lan.start(1)
     lan.partition(is_cut=False)
     lan.run_for(200)
     assert lan.periods(lan.alone(1), 1) == about(came_at, came_at + lan.granted[1])

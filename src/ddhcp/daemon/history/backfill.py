@@ -3,7 +3,7 @@
 Without this, leases that began and ended in that time would be known to one node only.
 
 Example: this node hears peer B until 10:00, and again from 10:30. It then fetches B's history since 10:00, less a
-margin. The first transfer after a start begins where this node's own history ended.
+margin. The first transfer after a start begins at the last entry that this node has from a peer.
 
 While one of three partners is missing, the other two do not tell each other of releases, since no address can be freed.
 So they then copy each other's latest rows every minute.
@@ -44,7 +44,7 @@ class _Progress:
 class HistoryBackfill:
     """Fetches the missed history from each peer that becomes reachable, in a swarm of up to SMALL_SWARM peers.
 
-    ``stopped_at``: the Unix time of the last entry in this node's history before its start.
+    ``stopped_at``: the Unix time up to which this node had its peers' entries before its start.
     """
 
     def __init__(self, node: Node, recorder: HistoryRecorder, cluster: ClusterDispatcher, stopped_at: float) -> None:
