@@ -60,17 +60,10 @@ async def explain(source: Source, subject: str) -> replies.Explanation:
         clients6 += await source.leases_about(subject6, 6)
     running = [row["address"] for row in (*clients, *clients6) if row["state"] == "leased"]
     if running and not (explained.get("address") or explained.get("address6") or "dns" in explained):
-        explained = _with_dns(explained, await source.local_explanation(running[0]))
+        of_address = await source.local_explanation(running[0])
+        if not isinstance(of_address, Exception) and "dns" in of_address:
+            explained = {**explained, "dns": of_address["dns"]}
     return with_location(explained, clients, clients6)
-
-
-def _with_dns(
-    explained: replies.LocalExplanation, of_address: replies.LocalExplanation | Exception
-) -> replies.LocalExplanation:
-    """Add to a device's explanation what that of its address says about DNS."""
-    if isinstance(of_address, Exception) or "dns" not in of_address:
-        return explained
-    return {**explained, "dns": of_address["dns"]}
 
 
 async def _resolved(source: Source, name: str) -> str | None:

@@ -176,8 +176,7 @@ class ClientLookup:
         A MAC address that other IPv4 clients use too does not count.
         """
         names = self.present_macs() or self.require_device()
-        is_by_mac = client_ids.read_identifier(names[0]) is None
-        if is_by_mac:
+        if client_ids.read_identifier(names[0]) is None:
             return names
         macs = {self._own_mac(row) for row in self.leases_of(names[0])} or {row["mac"] for row in self.leases6}
         only_mac = macs.pop() if len(macs) == 1 else None

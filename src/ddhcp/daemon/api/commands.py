@@ -402,9 +402,7 @@ class Api:
     def _reserved_device(self, hosts: Sequence[Reservation]) -> bytes | None:
         """Return a MAC address of these reservations, preferably one with a local lease."""
         devices = [mac.ljust(CHADDR_SIZE, b"\0") for host in hosts for mac in host.hardware_addresses]
-        if not devices:
-            return None
-        return next((chaddr for chaddr in devices if self._node.inspect.lease_of(chaddr)), devices[0])
+        return max(devices, key=lambda chaddr: self._node.inspect.lease_of(chaddr) is not None, default=None)
 
     def _reservations(self, arguments: Arguments) -> replies.Reservations:
         """Return a page of the reservations and denied devices, and the addresses that the operator has excluded.

@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from ...core import Node
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
-
-
-class _Cursor(NamedTuple):
-    first: int  # the lease table numbers IPv4 leases from 0, and DHCPv6 leases from FIRST_SLOT
-    copies: bool  # among the copies of other servers' leases, and not the node's own
 
 
 class LeaseScan:
@@ -19,7 +12,7 @@ class LeaseScan:
 
     def __init__(self, node: Node) -> None:
         self._node = node
-        self._cursors: list[_Cursor] = []  # the last is read next
+        self._cursors: list[tuple[int, bool]] = []  # from which address or slot, and whether among the copies
 
     @property
     def is_running(self) -> bool:
@@ -28,7 +21,7 @@ class LeaseScan:
 
     def start(self) -> None:
         """Begin a pass."""
-        self._cursors = [_Cursor(first, copies) for first in (FIRST_SLOT, 0) for copies in (True, False)]
+        self._cursors = [(first, copies) for first in (FIRST_SLOT, 0) for copies in (True, False)]
 
     def cancel(self) -> None:
         """End any pass."""
@@ -39,5 +32,5 @@ class LeaseScan:
         first, copies = self._cursors.pop()
         leases, following = self._node.inspect.leases(first, limit, copies=copies, ipv6=first >= FIRST_SLOT)
         if following is not None:
-            self._cursors.append(_Cursor(following, copies))
+            self._cursors.append((following, copies))
         return leases

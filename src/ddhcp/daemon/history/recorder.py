@@ -106,13 +106,10 @@ class HistoryRecorder:
             self._prune(now)
         if self._predating.is_running:
             for lease in self._predating.next_batch(LEASES_PER_STEP):
-                self._record_predating(lease, now)
-
-    def _record_predating(self, lease: StoredLease, now: float) -> None:
-        """If the last ACK is unknown, a lease's period begins now. But if a peer has sent it, the peer knows better."""
-        ack = self._node.inspect.last_ack(lease)
-        if lease.state == "leased" and (ack or not self._node.inspect.place(lease.address)):
-            self._save_all(self._of_ack(lease, *ack or (now, lease.expires_at)))
+                # If the last ACK is unknown, the period begins now. But if a peer has sent it, the peer knows better.
+                ack = self._node.inspect.last_ack(lease)
+                if lease.state == "leased" and (ack or not self._node.inspect.place(lease.address)):
+                    self._save_all(self._of_ack(lease, *ack or (now, lease.expires_at)))
 
     def _has_clock_stepped(self) -> bool:
         return abs(time.time() - self._clock() - self._to_wall) > ROUNDING_S
