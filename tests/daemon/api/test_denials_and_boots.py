@@ -277,11 +277,11 @@ def test_a_container_is_not_listed_under_the_names_of_its_host(lan):
 NAS, BOX = {c.OPT_CLIENT_ID: b"\1" + mac(1)}, {c.OPT_CLIENT_ID: b"\0box", c.OPT_HOSTNAME: b"box"}
 
 
-def host_and_container(lan, container=BOX):
+def host_and_container(lan, container=BOX, more=""):
     """Returns their addresses. The container asks with the host's MAC address, and is the last to renew."""
     lan.servers[0].ask("config-merge", toml='store.history = "1d"')
     host, guest = (dotted(boot(lan, options).yiaddr) for options in (NAS, container))
-    reservation = f'{{ mac = "{DEVICE}", address = "{host}", hostname = "nas", name = "Storage" }}'
+    reservation = f'{{ mac = "{DEVICE}", address = "{host}", hostname = "nas", name = "Storage"{more} }}'
     configure(lan, f'store.history = "1d"\nreservation = [{reservation}]')
     assert dotted(boot(lan, container).yiaddr) == guest
     return host, guest
@@ -306,9 +306,10 @@ def test_a_reserved_name_does_not_mean_the_hosts_container(lan, name):
     assert server.json("release", "box")["released"] == guest
 
 
-@pytest.mark.slow
-def test_a_container_that_sends_its_hosts_name_is_not_released_by_it(lan):
-    host, _ = host_and_container(lan, BOX | {c.OPT_HOSTNAME: b"nas"})
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("more", [', called = "nas"', ""])
+def test_a_container_that_sends_its_hosts_name_is_not_released_by_it(lan, more):
+    host, _ = host_and_container(lan, BOX | {c.OPT_HOSTNAME: b"nas"}, more)
     server = lan.servers[1]
     assert server.json("explain", "nas")["address"] == host
     assert server.json("release", "nas")["released"] == host

@@ -316,6 +316,17 @@ def test_a_lease_that_was_renewed_in_a_cut_is_listed_as_running_after_a_crash(la
     assert counts(lan) == {1}
 
 
+def test_a_crash_beside_one_of_two_partners_does_not_hide_that_a_lease_has_run_out(start):
+    lan = start(("a", "b", "c"))
+    lan.set_lease_time(300)
+    assert lan.boot(1, at=0)
+    lan.kill(2)
+    lan.kill(0)
+    lan.run_for(300)
+    lan.start(0)
+    assert [state for state, _ in states_and_servers(lan.servers[1])] == ["kept"]
+
+
 def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(lan):
     assert lan.boot(1)
     lan.keep_renewing([1], 5 * 3600)
