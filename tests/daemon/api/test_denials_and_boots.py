@@ -297,6 +297,7 @@ def test_a_reserved_name_does_not_mean_the_hosts_container(lan, name):
         assert guest not in json.dumps([explained["because"], explained["decisions"]])
         assert {row["address"] for row in server.json("history", name)["history"]} == {host}
     assert {row["address"] for row in server.json("history", DEVICE)["history"]} == {host, guest}
+    assert "several leases" in server.ctl("release", DEVICE, status=2)
     assert server.json("release", name)["released"] == host
     lan.pass_time(5)
     assert "no active lease" in server.ctl("release", name, status=2)
