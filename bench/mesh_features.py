@@ -1,6 +1,6 @@
 """Count what names, HTTP and alerts add to the traffic of a mesh whose devices only renew. Run as root.
 
-Each mesh has a key, DHCPv6 and the mesh guide's timers, takes 12 minutes, and gives a line of JSON.
+Each mesh has a key, DHCPv6 and leases of five minutes, takes 12 minutes, and gives a line of JSON.
 """
 
 from __future__ import annotations

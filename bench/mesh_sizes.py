@@ -96,7 +96,7 @@ def _give_up(*_: object) -> None:
 def main() -> None:
     """Print the table after each size."""
     parser = argparse.ArgumentParser(prog="python -m bench.mesh_sizes", description=__doc__)
-    parser.add_argument("--nodes", type=int, nargs="+", default=[30, 100, 300, 1000], help="default: %(default)s")
+    parser.add_argument("--nodes", type=int, nargs="+", default=[30, 100], help="default: %(default)s")
     parser.add_argument("--minutes", type=float, default=30, help="the most CPU time for a size (default %(default)s)")
     parser.add_argument("--write", action="store_true", help="also write the figures into bench/RESULTS.md")
     options = parser.parse_args()

@@ -146,8 +146,8 @@ def measure(visitors: int, replaced: int, directory: Path) -> str:
 def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(prog="python -m bench.visitors", description=__doc__)
-    parser.add_argument("--visitors", type=int, default=100_000, help="default: %(default)s")
-    parser.add_argument("--replaced", type=int, default=1000, help="nodes (default %(default)s)")
+    parser.add_argument("--visitors", type=int, default=50_000, help="default: %(default)s")
+    parser.add_argument("--replaced", type=int, default=500, help="nodes (default %(default)s)")
     parser.add_argument("--write", action="store_true", help="also write the figures into bench/RESULTS.md")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="ddhcp-visitors-") as name:
