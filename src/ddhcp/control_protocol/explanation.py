@@ -19,7 +19,7 @@ from .name_lookup import holders, is_called, only_device, relevant, without_gues
 if TYPE_CHECKING:
     from . import replies
 
-_KEPT = "over, and the address is kept for that device"
+_KEPT = "over as far as is known, and the address is kept for that device"
 
 
 class Source(Protocol):

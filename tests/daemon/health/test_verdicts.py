@@ -637,6 +637,20 @@ def test_a_mesh_with_plenty_of_addresses_does_not_advise_to_end_a_wait():
     assert "frees them now. That server is fe80::4." in str([each["redundancy"]["waits"] for each in statuses])
 
 
+def test_a_wait_in_a_mesh_names_the_node_that_has_just_lost_its_store():
+    mesh = living_mesh(0, 0, 1, 1, 2, 2, 3, 3)
+    mesh.reboot(1, 5, is_clean=False, has_disk=False)
+    mesh.live(120)
+    mesh.reboot(2, 330)  # its replacements are then surplus, and leave their replica sets
+    mesh.live(120)
+    mesh.devices.clear()
+    mesh.live(90)
+    mesh.reboot(3, 5, is_clean=False, has_disk=False)
+    mesh.live(45)
+    lost = {wait.lost for node in range(3) for wait in mesh.nodes[node].inspect.waits.all(mesh.now)}
+    assert lost == {("fe80::4",)}
+
+
 def test_a_survivor_advises_to_end_a_wait_shortly_before_its_addresses_run_out():
     lan = VirtualLan()
     lan.arrive(40)

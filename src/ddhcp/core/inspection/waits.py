@@ -32,6 +32,7 @@ from ..state.peers import Peers
 from ..state.ranks import TRUSTED
 from ..state.relation import belongs_to
 from ..state.replica_sets import NOBODY, ReplicaSet
+from ..state.terms import with_margin_s
 from ..views import WaitView
 from ..wiring import Components
 from .block_groups import block_groups, ended_examples
@@ -151,10 +152,10 @@ class WaitInspection(Component):
         return [x for x in blocks if x.state is BlockState.CLAIMED and not self._leases.has_block(x.index)]
 
     def _down_owners(self, now: float) -> set[NodeIdentity]:
-        """Return the servers that are down but have claims. A replica set also lists a node that has left as down."""
-        lost = self._down_nodes(now)
-        silent = [x for x in self._peers if x.is_down or (x.address in lost and not Peers.is_alive(x, now))]
-        return {node for node in [*[x.address for x in silent], *self._peers.retired] if node in self._table.claims_of}
+        """Return the servers that are down but have claims."""
+        down = [peer.address for peer in self._peers if peer.is_down]
+        gone = [*down, *self._silent_former_members(now), *self._peers.retired]
+        return {node for node in gone if node in self._table.claims_of}
 
     def _for_claim(self, block: Block, now: float) -> Wait:
         return Wait(CLAIMED, self._orphans.closed_until(block, now))
@@ -248,18 +249,31 @@ class WaitInspection(Component):
 
     def _lost_stores(self, now: float) -> tuple[str, ...]:
         names = [self._name_of(row) for row in self._times.rows_with_leases(None, now) if row.loss is not None]
-        return tuple(sorted(names or [self._name_of_node(node) for node in self._down_nodes(now)]))
+        return tuple(sorted(names or [self._name_of_node(node) for node in self._lost_members(now)]))
 
-    def _down_nodes(self, now: float) -> set[NodeIdentity]:
-        """Return the lost servers without asking the ledger, which lists no mesh node."""
+    def _lost_members(self, now: float) -> set[NodeIdentity]:
+        """Return the servers whose unknown leases may still run. The ledger lists no mesh node."""
+        lost = {*self._declared_down(now), *self._silent_former_members(now)}
+        for replicas in self._replica_sets.all():
+            since = now - with_margin_s(self._times.longest_s(replicas.index))
+            for member in replicas.members.values():
+                has_new_store = member.lost_at is not None and member.lost_at > since and not member.is_cleared
+                if has_new_store and replicas.has_live(member.node):
+                    lost.add(member.node)
+        return lost
+
+    def _silent_former_members(self, now: float) -> set[NodeIdentity]:
+        """Return the members that are down. A replica set also lists a running node as down if that has left it."""
         down = {node for each in self._replica_sets.all() for node in each.members if not each.has_live(node)}
-        return down.union(self._declared_down(now)) - {NOBODY}
+        return down - {NOBODY, *[peer.address for peer in self._peers if Peers.is_alive(peer, now)]}
 
     def _declared_down(self, now: float) -> list[NodeIdentity]:
         """Return the peers that are down in all subnets, and whose wait still runs."""
         return [peer.address for peer in self._peers if now < peer.gone_at < math.inf]
 
     def _name_of_node(self, node: NodeIdentity) -> str:
+        if node == SELF:
+            return ""
         peer = self._peers.get(node)
         return ("" if peer is None else peer.name) or address_text(node)
 
