@@ -166,6 +166,36 @@ def test_a_restart_does_not_forget_an_unwritten_renewal(site, halt):
     assert renewed_at + LEASE_S <= ended_at < restarted_at + 1.1 * LEASE_S
 
 
+@pytest.mark.parametrize("halt", [Site.stop, Site.crash])
+def test_a_lease_that_runs_out_after_a_restart_of_both_partners_gets_an_end(site, halt):
+    lan = site(2)
+    lan.lease(1, at=0)
+    lan.run_for(300)
+    renewed_at = lan.prolong(1)
+    for number in (0, 1):
+        halt(lan, number)
+    for number in (0, 1):
+        lan.start(number)
+    restarted_at = lan.time()
+    lan.run_for(2 * HOUR_S)
+    for asked in (0, 1):
+        assert renewed_at + LEASE_S - 3 <= lan.periods(asked, 1)[1] < restarted_at + 1.1 * LEASE_S
+
+
+def test_a_renewal_that_only_a_lost_store_had_still_counts_after_the_partners_restart(site):
+    lan = site(2)
+    lan.lease(1, at=0)
+    lan.run_for(300)
+    renewed_at = lan.prolong(1)
+    lan.crash(0)
+    lan.machines[0].path.unlink()
+    lan.stop(1)
+    for number in (0, 1):
+        lan.start(number)
+    lan.run_for(2 * HOUR_S)
+    assert lan.periods(1, 1)[1] >= renewed_at + LEASE_S - 3
+
+
 def test_a_lease_that_has_ended_in_a_power_cut_is_not_stretched_to_the_devices_return(site):
     lan = site(1)
     came_at = lan.lease(1)

@@ -22,6 +22,7 @@ from socket import inet_aton
 from typing import Final
 
 from ...core import Node
+from ...core.authority.partners import IN_STEP_WITHIN_S
 from ...core.effects import SaveLease, SavePast, StoreEffect
 from ...core.ipv6.holder import holder_key
 from ...core.ipv6.prefix import BITS
@@ -170,6 +171,8 @@ class HistoryRecorder:
             is_unbound = record is None or record.state not in ("leased", "kept")
             if lease is None and is_unbound and not self._may_run_elsewhere(address):
                 self._save(self._ending(address, mac, now, is_exact=False))
+            elif lease is not None and self._has_expired_undated(lease, now):
+                self._save(self._ending(address, mac, now, is_exact=True))
             return
         ack = self._node.inspect.last_ack(lease) if lease else None
         if ack is None or ack[0] < now - ACK_SENT_WITHIN_S:  # another node has granted the lease
@@ -273,6 +276,12 @@ class HistoryRecorder:
         if lease.state == "kept":  # the replicas have yet to agree that no grant has followed
             return []
         return [ending(now, is_exact=ack is not None and lease.state == "released")]
+
+    def _has_expired_undated(self, lease: StoredLease, now: float) -> bool:
+        """Return whether a lease has run out at all partners, but no row dates that, as a restart forgot its ACK."""
+        if lease.state != "kept" or lease.released_at is not None or self._node.inspect.last_ack(lease):
+            return False
+        return self._node.subnets.reach.knows_renewals_since(now - IN_STEP_WITHIN_S)
 
     def _is_shortened(self, lease: StoredLease) -> bool:
         """Return whether the last known ACK was for less than the term. A full one may have had unwritten renewals."""
