@@ -63,6 +63,21 @@ def test_a_tight_pool_frees_expired_leases_at_once() -> None:
     assert not bound(mesh, addresses)
 
 
+@pytest.mark.parametrize(("prefix_len", "is_tight"), [(25, True), (20, False)])
+def test_a_pool_stays_tight_on_an_island_where_the_other_claims_have_expired(prefix_len, is_tight) -> None:
+    mesh = VirtualMesh(6, replace(SHORT, pool=Pool(0x0A000000, prefix_len, 4)))
+    mesh.arrive(*[2, 3, 4, 5] * 8)
+    mesh.live(30)
+    mesh.split(0, 1)
+    mesh.live(1200)
+    (visitor,) = mesh.arrive(0)
+    mesh.live(20)
+    assert bound(mesh, [visitor.address])
+    mesh.devices.clear()
+    mesh.run_for(SHORT.lease_time_s + 10)
+    assert bool(bound(mesh, [visitor.address])) != is_tight
+
+
 def test_expired_leases_end_once_another_node_fills_the_pool() -> None:
     mesh, addresses = visited(replace(RECIPE, pool=Pool(0x0A000000, 24, 8)), 3)
     mesh.run_for(60)  # past the node's own announcement, which would review its blocks too

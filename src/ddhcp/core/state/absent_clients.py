@@ -7,6 +7,7 @@ beyond three quarters of a scope. So each node keeps fewer as the pool fills, an
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, ScopeNumber
@@ -25,9 +26,17 @@ RECOUNT_S: Final = 5.0  # between two counts of the claimed blocks
 
 
 class AbsentClients:
-    """Sets each scope's limit of vacated addresses in the lease table."""
+    """Sets each scope's limit of vacated addresses. ``suspected()``: the blocks that silent nodes may be leasing."""
 
-    def __init__(self, context: Context, table: BlockTable, leases: LeaseTable, sharing: PoolSharing) -> None:
+    def __init__(
+        self,
+        context: Context,
+        table: BlockTable,
+        leases: LeaseTable,
+        sharing: PoolSharing,
+        suspected: Callable[[], Iterable[BlockIndex]],
+    ) -> None:
+        self._suspected = suspected
         self._context = context
         self._table = table
         self._leases = leases
@@ -68,14 +77,18 @@ class AbsentClients:
         self._was_shared = is_shared
         self._counted_at = now
         claimed = sorted(self._table.known)
+        unheard = sorted(index for index in self._suspected() if index not in self._table.known)
         for scope in plan.scope_numbers:
-            self._leases.set_max_vacated(scope, self._limit_in_mesh(scope, claimed) if is_shared else MAX_ON_LAN)
+            limit = self._limit_in_mesh(scope, claimed, unheard) if is_shared else MAX_ON_LAN
+            self._leases.set_max_vacated(scope, limit)
 
-    def _limit_in_mesh(self, scope: ScopeNumber, claimed: list[BlockIndex]) -> int:
-        """Return this node's part of a scope's room. ``claimed``: the blocks that are not free, in ascending order."""
+    def _limit_in_mesh(self, scope: ScopeNumber, claimed: list[BlockIndex], unheard: list[BlockIndex]) -> int:
+        """Return this node's part of a scope's room, given the claimed blocks and those of silent nodes, in order."""
         if self._context.config.has_registry or self._sharing.may_be_cut_off:
             return 0  # this node does not hear the other places' claims
         size, taken = self._leases.plan.count_blocks(scope, claimed)
-        room = max(0, size // CLAIMED_ONE_IN - taken)
+        room = size // CLAIMED_ONE_IN - taken
+        if room <= self._leases.plan.count_blocks(scope, unheard)[1]:
+            return 0  # also on an island, where the others' claims have expired, but the pool is as tight as ever
         nodes = len(self._table.claims_of) + 1
         return min(MAX_IN_MESH, room // nodes * self._context.pool.block_size)

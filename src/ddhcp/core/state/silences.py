@@ -144,6 +144,10 @@ class Silences:
         """Return the nodes that may be leasing a block unheard, the earliest first."""
         return [(node, at) for node, at in self._suspicions.get(index, []) if self._is_unheard(node, at)]
 
+    def suspected_blocks(self) -> list[BlockIndex]:
+        """Return the blocks that have suspects, or had some at the last review."""
+        return list(self._suspicions)
+
     def _is_unheard(self, node: NodeIdentity, since: float) -> bool:
         if node in (SELF, UNKNOWN_ADDRESS, self._context.address) or node in self._peers.retired:
             return False
