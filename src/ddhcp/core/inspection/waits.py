@@ -255,10 +255,11 @@ class WaitInspection(Component):
         """Return the servers whose unknown leases may still run. The ledger lists no mesh node."""
         lost = {*self._declared_down(now), *self._silent_former_members(now)}
         for replicas in self._replica_sets.all():
-            since = now - with_margin_s(self._times.longest_s(replicas.index))
             for member in replicas.members.values():
-                has_new_store = member.lost_at is not None and member.lost_at > since and not member.is_cleared
-                if has_new_store and replicas.has_live(member.node):
+                if member.lost_at is None or member.is_cleared or not replicas.has_live(member.node):
+                    continue
+                # The member is back with an empty store.
+                if member.lost_at > now - with_margin_s(self._times.longest_s(replicas.index)):
                     lost.add(member.node)
         return lost
 
