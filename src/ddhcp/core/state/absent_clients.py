@@ -62,6 +62,14 @@ class AbsentClients:
         self.update_limits(now)
         return self._leases.max_vacated_in(scope) > 0
 
+    def is_tight(self, scope: ScopeNumber, now: float) -> bool:
+        """Return whether this node knows that the claims of a mesh leave a scope no room."""
+        return self._hears_claims() and not self.has_room_in(scope, now)
+
+    def _hears_claims(self) -> bool:
+        """Return whether this node would hear the other places' claims."""
+        return not (self._context.config.has_registry or self._sharing.may_be_cut_off)
+
     def _has_room(self, address: Address, now: float) -> bool:
         self.update_limits(now)
         return self._leases.max_vacated_at(address) > 0
@@ -84,8 +92,8 @@ class AbsentClients:
 
     def _limit_in_mesh(self, scope: ScopeNumber, claimed: list[BlockIndex], unheard: list[BlockIndex]) -> int:
         """Return this node's part of a scope's room, given the claimed blocks and those of silent nodes, in order."""
-        if self._context.config.has_registry or self._sharing.may_be_cut_off:
-            return 0  # this node does not hear the other places' claims
+        if not self._hears_claims():
+            return 0
         size, taken = self._leases.plan.count_blocks(scope, claimed)
         room = size // CLAIMED_ONE_IN - taken
         if room <= self._leases.plan.count_blocks(scope, unheard)[1]:
