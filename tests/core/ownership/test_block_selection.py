@@ -11,7 +11,7 @@ from ddhcp.core import events as e
 from ddhcp.core.ownership.block_claiming import MAX_CANDIDATES
 from ddhcp.core.policy import Network, Policy, Subnet
 from ddhcp.core.safeguards import Safeguard
-from ddhcp.core.state.blocks import BlockEvent
+from ddhcp.core.state.blocks import Block, BlockEvent
 from ddhcp.core.wiring import Components
 from ddhcp.swarm.constants import CAPABILITIES
 from support.virtual_swarm import VirtualSwarm
@@ -95,6 +95,38 @@ def test_a_missing_peer_restricts_selection_only_until_its_claims_expire() -> No
     chooser.miss(2)
     assert chooser.arbiters.is_cautious(59.0)
     assert not chooser.arbiters.is_cautious(60.0)
+
+
+def with_two_free_blocks(before_timeout_s: float) -> tuple[Chooser, int, int, float]:
+    """Return a chooser, a block for islands in its share, a block with a silent second arbiter, and the time."""
+    chooser = Chooser(0, 4, Pool(0x0A000000, 24, 4), is_mesh_node=True)
+    silent = chooser.peers.get(address_of(2))
+    silent.is_unreachable = True
+    now = chooser.arbiters.arbitrates_until(silent, 0) - before_timeout_s
+    for peer in chooser.peers:
+        peer.heard_at = peer.claims_at = 0.0 if peer is silent else now
+    arbiters = {index: chooser.arbiters._arbiters_of(index, 0.0) for index in range(64)}
+    own = next(index for index in arbiters if arbiters[index][0] == address_of(0) and index % 4 == 3)
+    closed = next(index for index in arbiters if arbiters[index] == (address_of(1), address_of(2)) and index % 4 < 3)
+    for index in arbiters.keys() - {own, closed}:
+        chooser.table.apply(index, BlockEvent.CLAIMED_BY_STRONGER)
+    return chooser, own, closed, now
+
+
+@pytest.mark.parametrize(("before_timeout_s", "is_held_back"), [(30, False), (10, True)])
+def test_a_suspected_block_is_held_back_only_shortly_before_a_safer_one_opens(before_timeout_s, is_held_back) -> None:
+    chooser, own, _, now = with_two_free_blocks(before_timeout_s)
+    assert chooser.choice.choose(2, now) == [own], "a block that nobody else may use is never held back"
+    chooser.choice._silences.note_user(own, address_of(9), 0.0)
+    assert chooser.choice.choose(2, now) == ([] if is_held_back else [own])
+
+
+def test_a_suspected_block_is_not_held_back_for_a_block_that_was_refused() -> None:
+    chooser, own, closed, now = with_two_free_blocks(-1)
+    chooser.choice._silences.note_user(own, address_of(9), 0.0)
+    assert chooser.choice.choose(2, now) == [closed, own]
+    chooser.arbiters.note_refused(Block(closed), now)
+    assert chooser.choice.choose(2, now) == [own]
 
 
 def test_own_former_blocks_come_first_then_never_owned_then_the_longest_free() -> None:

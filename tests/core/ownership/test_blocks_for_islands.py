@@ -26,13 +26,15 @@ def filled(seed):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_an_island_that_outgrows_its_share_shares_no_address_with_the_growing_mainland(seed):
+@pytest.mark.parametrize("come_after_s", [60, 1500], ids=["while the peers time out", "afterwards"])
+def test_an_island_that_outgrows_its_share_shares_no_address_with_the_growing_mainland(come_after_s, seed):
     mesh = filled(seed)
     island = min(range(NODES), key=lambda node: len(free_share(mesh, node)))
     guests = 2 * len(free_share(mesh, island)) + 12
     mesh.split(island)
-    mesh.live(1500)
+    mesh.live(come_after_s)
     mesh.arrive(*[island] * guests, gap_s=4)
+    mesh.live(1500 - come_after_s)
     mesh.arrive(*[node for node in range(NODES) if node != island] * 6, gap_s=4)
     mesh.live(30)
     assert len(set(mesh.held().values())) == len(mesh.devices)
