@@ -29,7 +29,8 @@ class Nodes:
         self.now = 0.0
         self.asked: list[float] = []
         self._answers: list[tuple[float, bytes, ClientsReply]] = []
-        self.lease_query = LeaseQuery(lambda now: map(Target, clients), self._ask, RoundTrips())
+        self.heard_at = -math.inf
+        self.lease_query = LeaseQuery(lambda now: [Target(x, self.heard_at) for x in clients], self._ask, RoundTrips())
 
     def _ask(self, address: bytes, request: ClientsRequest) -> None:
         self.asked.append(self.now)
@@ -95,6 +96,18 @@ def test_an_unreachable_node_is_reported_and_its_earlier_leases_are_kept() -> No
     few.unreachable.clear()
     few.now += 60
     assert few.round().missing == {}
+
+
+@pytest.mark.parametrize("is_heard_again", [False, True])
+def test_a_node_that_missed_a_query_is_awaited_once_it_has_been_heard_again(is_heard_again) -> None:
+    few = nodes(3, 5)
+    few.unreachable.add(next(iter(few.clients)))
+    few.round()
+    few.now += 60
+    if is_heard_again:
+        few.heard_at = few.now
+    few.lease_query.refresh(few.now)
+    assert few.lease_query.waiting == (3 if is_heard_again else 2)
 
 
 def test_a_recent_result_is_reused() -> None:

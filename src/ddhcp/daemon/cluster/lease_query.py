@@ -3,7 +3,7 @@
 One *round* asks each peer for its leases, page by page and rate-limited. Rounds are run only while someone asks, with a
 pause between them. The result stays valid until the next round ends, and is discarded when it is no longer requested.
 
-A node that is probably down, or was silent in the last round, is not *expected*: it is asked, but the result is
+A node that is probably down, or is silent since the last round, is not *expected*: it is asked, but the result is
 published without waiting for it. If it replies after all, the result is published again.
 
 An aged mesh has far more ended leases than running ones, so a round fetches the ended ones only on request.
@@ -41,6 +41,7 @@ class Target:
     """
 
     address: Address
+    heard_at: float
     reason: str = ""
     was_unreachable: bool = False
 
@@ -99,7 +100,7 @@ class LeaseQuery:
         self._clients: dict[int, ReportedLease] = {}  # by address
         self._ended: set[int] = set()  # the addresses of the ended leases among them, which give way to others
         self._missing: dict[Address, str] = {}
-        self._silent: set[Address] = set()  # in the last round
+        self._silent: set[Address] = set()  # in this round
         self._unanswered_at: dict[Address, float] = {}  # the silent nodes of the last result, which this outlasts
         self._is_truncated = False
 
@@ -140,7 +141,6 @@ class LeaseQuery:
     def _abandon_round(self) -> None:
         """Let the next round begin at once."""
         self._requests.abandon()
-        self._silent.update(address for address, is_expected in self._open.items() if not is_expected)
         self._open = {}
         self._paused_until = -math.inf
 
@@ -154,7 +154,7 @@ class LeaseQuery:
             if target.reason or len(self._open) >= MAX_NODES:
                 self._missing[target.address] = target.reason or "too-many-nodes"
                 continue
-            self._open[target.address] = not target.was_unreachable and target.address not in self._silent
+            self._open[target.address] = not (target.was_unreachable or self.is_silent(target.address, target.heard_at))
         self._silent = set()
         self.nodes = len(self._open)
         self._has_progressed = True  # so that a round without any node has a result too
