@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import Pool
+from ddhcp.core import events as e
 from ddhcp.core.ownership.block_claiming import FOR_ISLANDS_ONE_IN
 from support.virtual_mesh import MESH, VirtualMesh
 
@@ -55,6 +56,14 @@ def test_a_whole_mesh_claims_the_blocks_for_islands_last():
     order = [is_for_islands(index) for index in choice(mesh, TIGHT.pool.block_count)]
     assert order == sorted(order)
     assert len(order) == TIGHT.pool.block_count - sum(len(disk.blocks) for disk in mesh.disks)
+
+
+def test_no_block_is_left_for_islands_beside_a_classic_node():
+    mesh = filled(0)
+    claim = mesh.nodes[0]._context.codec.update_claim([(free_share(mesh, 1)[0], 60)])
+    mesh.feed(0, e.SwarmReceived(b"\xff" * 8 + claim[8:], b"\xfe\x80" + b"c" * 14, True))
+    order = [is_for_islands(index) for index in choice(mesh, TIGHT.pool.block_count)]
+    assert order != sorted(order)
 
 
 @pytest.mark.parametrize(
