@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.sim.lan.simulation import LanSimulation
+from ddhcp.sim.simulation import Simulation
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
@@ -16,6 +19,17 @@ def test_listed_modules_exist(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DDHCP_COMPILE", "simulator")
     monkeypatch.setattr("setuptools.setup", lambda **_: None)
     assert "src/ddhcp/core/node.py" in runpy.run_path("setup.py")["compiled_paths"]()
+
+
+def test_no_interpreted_class_of_the_simulator_has_a_compiled_base(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such a class would raise TypeError once it is used."""
+    monkeypatch.chdir(ROOT)
+    monkeypatch.setenv("DDHCP_COMPILE", "simulator")
+    monkeypatch.setattr("setuptools.setup", lambda **_: None)
+    paths = runpy.run_path("setup.py")["compiled_paths"]()
+    compiled = {path.removeprefix("src/").removesuffix(".py").replace("/", ".") for path in paths}
+    interpreted = [each for each in Simulation.__mro__ + LanSimulation.__mro__ if each.__module__ not in compiled]
+    assert [base for each in interpreted for base in each.__bases__ if base.__module__ in compiled] == []
 
 
 def test_progress_is_reported_in_steps_up_to_the_end(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys) -> None:
