@@ -9,6 +9,7 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.bindings.late_ends import MESH_PERIOD_S
+from ddhcp.core.membership.address_usage import RECHECK_S
 from ddhcp.core.membership.discovery import FEW_PEERS
 from ddhcp.core.state.lease import LeaseState
 from ddhcp.primitives.identifiers import HOME_SCOPE
@@ -182,3 +183,38 @@ def test_a_count_that_exceeds_the_byte_of_a_claim_is_reported() -> None:
     mesh.live(60)
     mesh.run_for(5000)
     assert {used(mesh, node) for node in range(LARGE)} == {255}
+
+
+@pytest.mark.parametrize("nodes", [5, LARGE])
+def test_no_node_counts_the_leases_that_only_a_crash_has_prolonged(nodes: int) -> None:
+    mesh = VirtualMesh(nodes, replace(RECIPE, lease_time_s=300))
+    resident, *visitors = mesh.arrive(0, 0, 0)
+    mesh.live(160)
+    mesh.devices = {resident.number: resident}
+    mesh.live(120)
+    mesh.reboot(0, 400, is_clean=False)
+    mesh.live(200)
+    assert {mesh.nodes[0]._components.leases.at(each.address).state for each in visitors} == {LeaseState.LEASED}
+    assert [used(mesh, node) for node in range(nodes)] == [1] * nodes
+    assert mesh.nodes[0]._components.usage.deadline() <= mesh.now + RECHECK_S
+    mesh.devices[visitors[0].number] = visitors[0]
+    mesh.live(nodes + 70)
+    assert [used(mesh, node) for node in range(nodes)] == [2] * nodes
+
+
+def test_a_small_mesh_counts_no_lease_of_a_rebooting_node_twice() -> None:
+    mesh = VirtualMesh(6, RECIPE)
+    mesh.arrive(*[0, 0, 0, 1, 2, 3, 4, 5])
+    mesh.live(60)
+    mesh.feed(0, e.Stop())
+    mesh.live(100)
+    assert [used(mesh, node) for node in range(1, 6)] == [8] * 5
+
+
+def test_a_node_counts_its_own_lease_before_it_reports_it() -> None:
+    mesh = VirtualMesh(6, RECIPE)
+    mesh.arrive(*range(6))
+    mesh.live(60)
+    mesh.arrive(0, 0, gap_s=2)
+    assert used(mesh, 0) == len(mesh.held()) == 8
+    assert min(used(mesh, node) for node in range(1, 6)) < 8

@@ -71,7 +71,7 @@ class LateEnds(Component):
     def _has_room(self, scope: ScopeNumber, now: float) -> bool:
         if self._sharing.is_mesh_node:
             return self._absent_clients.has_room_in(scope, now)
-        size, _, unleased = self._usage.count(scope, now)
+        size, unleased = self._usage.size_and_free(scope, now)
         free = unleased - self._leases.kept_in_scope(scope) - self._leases.offered_in_scope(scope)
         return free * FREE_ONE_IN > size
 

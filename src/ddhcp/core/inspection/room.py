@@ -15,7 +15,6 @@ from ..ipv6.prefix import BITS
 from ..policy import PrefixPool
 from ..state.component import Component
 from ..wiring import Components
-from .run_out import RunOutLeases
 
 
 @dataclass(slots=True)
@@ -39,9 +38,8 @@ class RoomInspection(Component):
     other client, and its own clients fall back on the ordinary range.
     """
 
-    def __init__(self, components: Components, run_out: RunOutLeases) -> None:
+    def __init__(self, components: Components) -> None:
         super().__init__(components)
-        self._run_out = run_out
         self._components = components
 
     def ipv4(self, now: float) -> list[Room]:
@@ -84,7 +82,7 @@ class RoomInspection(Component):
         for scope in room.scopes:
             size, used, free = self._components.usage.count(scope, now)
             room.size += size
-            room.used += max(0, used - self._run_out.in_scope(scope, now))
+            room.used += used
             room.free += free
             room.free_here += self._leases.free_in_scope(scope)
         return room
