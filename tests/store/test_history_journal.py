@@ -264,6 +264,20 @@ def test_the_other_periods_of_a_busy_address_are_not_read(action, tmp_path, cloc
     assert 0 < len(steps) < count
 
 
+def test_a_query_by_name_reads_the_history_once(tmp_path, clock, monkeypatch):
+    path, count, reads = tmp_path / "store", 100, []
+    committed(path, *(copy(at, at + 5, at + 5) for at in range(-10 * count, 0, 10)), entry(10, 99))
+
+    class Counting(sqlite3.Connection):
+        def __init__(self, *arguments, **options):
+            super().__init__(*arguments, **options)
+            self.create_function("lower", 1, lambda name: reads.append(name) or "same", deterministic=True)
+
+    monkeypatch.setattr(sqlite3, "connect", partial(sqlite3.connect, factory=Counting))
+    assert read_periods(path, HistoryQuery("sensor"))
+    assert count <= len(reads) < 2 * count
+
+
 def test_a_copy_of_a_long_period_joins_it_across_the_brief_leases_of_a_duplicate(store, clock):
     clock.uptime_s = 2 * DAY_S
     store.commit([copy(0, 100, 900), *(copy(at, at + 5, at + 5, LAPTOP) for at in (10, 20, 30))])
