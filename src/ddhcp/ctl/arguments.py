@@ -27,8 +27,8 @@ class Parser(AnyOrderParser):
     """An argument parser that reports errors in one line, without the usage text."""
 
     def error(self, message: str) -> NoReturn:
-        # Python 3.15 makes one suggestion of its own, and still lists all choices.
-        if choice := re.search(r"invalid choice: '(.*?)'(?:, maybe you meant \S+)? \(choose from (.*)\)$", message):
+        message = re.sub(r"', maybe you meant \S+ \(", "' (", message)  # argparse suggests test-alert for restart
+        if choice := re.search(r"invalid choice: '(.*?)' \(choose from (.*)\)$", message):
             from difflib import get_close_matches  # on demand, for a faster start
 
             mistyped = choice[1][:MAX_MISTYPED]
