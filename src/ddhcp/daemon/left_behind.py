@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
-from typing import Final
+from typing import Any, Final
 
 from ..console.phrases import MAX_NAMED, counted, listed
 from ..core.address_set import AddressSet
@@ -117,8 +117,8 @@ def _reservations(after: Effective, left: AddressSet) -> Iterator[str]:
     """Name the reservations by their stored entries, since the edit may have put them out of force."""
     shared = ((key, try_parse(key, value)) for key, value in after.shared.values.items() if key.startswith(RESERVATION))
     own = ((f"a device in {after.local.file}", entry.values) for entry in after.local.all_of(dhcp.RESERVATION))
-    for key, fields in (*sorted(shared, key=lambda each: each[0]), *own):
-        fields = fields or {}
+    for key, entry_values in (*sorted(shared, key=lambda each: each[0]), *own):
+        fields: Mapping[str, Any] = entry_values or {}
         places = [fields.get(dhcp.HOST_ADDRESS.name), *(each[0] for each in fields.get(dhcp.IN_SUBNETS.name, ()))]
         if any(isinstance(place, IPv4Address) and int(place) in left for place in places):
             name = fields.get(dhcp.NAME.name) or fields.get(dhcp.HOST_HOSTNAME.name) or key.removeprefix(RESERVATION)

@@ -49,7 +49,8 @@ class _Transport(HTTPAdapter):
 
     def send(self, request: PreparedRequest, *_: Any, **options: Any) -> Response:
         """Send an HTTP request to etcd and read a response of limited size."""
-        response = super().send(request, **options | {"timeout": TIMEOUT_S})
+        options["timeout"] = TIMEOUT_S
+        response = super().send(request, **options)
         response.raw = io.BytesIO(response.raw.read(_MAX_RESPONSE_BYTES, decode_content=True))
         return response
 

@@ -384,7 +384,7 @@ def _with_edited_address(fields: dict[str, Any], reserved: Sequence[Reserved], h
 
 def _with_values(fields: dict[str, Any], host: HostEdit) -> dict[str, Any]:
     """Return a reservation's TOML table with the edit's ``values`` and ``options``."""
-    updates = dict(host.values)
+    updates: dict[str, Any] = dict(host.values)
     if host.options:
         edited_codes = set(map(code_of, host.options))
         before = (fields | updates).get(dhcp.OWN_OPTIONS.name) or {}
