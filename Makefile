@@ -33,9 +33,9 @@ BENCH_ARGS ?=
 # With 0, as in .ci/run, the tests marked `repetition` are left out, and what only they need is not built.
 export DDHCP_REPETITIONS ?= 1
 for_repetitions = $(if $(filter 0,$(DDHCP_REPETITIONS)),,$1)
-# The Pythons that packages are compiled for: `own`, or `all`, which adds those of Debian 12 and 13. Repetitions of the
-# packages' tests need all, and a checkout that has once built for all keeps to that.
-GOALS_FOR_ALL := test-newest $(call for_repetitions,test-slow test-packages)
+# The Pythons that packages are compiled for: `own`, those of .venv and of this Debian, or `all`, with Debian 12's and
+# 13's. Repetitions of the packages' tests need all, and a checkout that has once built for all keeps to that.
+GOALS_FOR_ALL := $(call for_repetitions,test-slow test-packages)
 NEEDS_ALL := $(filter $(GOALS_FOR_ALL),$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
 COMPILE_FOR ?= $(if $(NEEDS_ALL),all,own)
 SOURCES := $(shell find src/ddhcp -name '*.py')
@@ -46,9 +46,9 @@ export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 # The tests start hundreds of Python processes.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: bench-setup deb-python evaluation flood fuzz kill-test mutation performance
+.PHONY: bench-setup evaluation flood fuzz kill-test mutation performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
-.PHONY: test-newest compiled test-all test-slow test-network test-emulated test-packages test-compiled
+.PHONY: test-oldest compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .PHONY: test-models test-flood test-programs
 .DEFAULT_GOAL := help
 
@@ -79,13 +79,12 @@ $(VENV)/dev.stamp: requirements/dev.lock $(VENV)/test.stamp
 	@$(call install_lock,$<)
 	@tools/as-owner touch $@
 
-# The wheel's dependencies, so that the tests need no network.
+# The wheel's dependencies for the system's Python, so that the tests of an installation need no network.
+DOWNLOAD := $(BIN)/pip --python /usr/bin/python3 download --quiet --disable-pip-version-check --dest build/wheels
 build/wheels.stamp: requirements/runtime.lock requirements/dev.lock $(VENV)/dev.stamp
-	@$(BIN)/pip download --quiet --disable-pip-version-check --require-hashes -r requirements/runtime.lock \
-		--dest build/wheels
+	@$(DOWNLOAD) --require-hashes -r requirements/runtime.lock
 	@sed -n 's/^\([a-z].*\) \\$$/\1/p' requirements/dev.lock >build/versions.txt
-	@$(BIN)/pip download --quiet --disable-pip-version-check --constraint build/versions.txt apprise cryptography \
-		--dest build/wheels
+	@$(DOWNLOAD) --constraint build/versions.txt apprise cryptography
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.
@@ -100,17 +99,11 @@ build/pythons-own.stamp build/pythons-all.stamp: build/pythons-%.stamp: packagin
 	@packaging/pythons "$(CURDIR)/$(BIN)/python" build/pythons $*
 	@touch $@
 
-# conda-forge's Python is the newest, and lacks some wrappers of system calls. Without micromamba, Debian 13's is used.
-build/newest-python: | build/pythons-all.stamp
-	@if command -v micromamba >/dev/null; then \
-		micromamba create --quiet --yes --root-prefix "$(CURDIR)/build/conda" --name newest -c conda-forge 'python>=3.14' && \
-		ln -sf conda/envs/newest/bin/python3 $@; \
-	else ln -sf pythons/python3.13 $@; fi
-
-build/newest.stamp: $(VENV)/test.stamp | build/newest-python
-	@$(BIN)/uv venv --quiet --clear --seed --python build/newest-python build/newest
-	@$(BIN)/uv pip install --quiet --python build/newest --require-hashes -r $(VENV)/test.lock
-	@$(BIN)/uv pip install --quiet --python build/newest --no-deps --no-build-isolation --editable .
+# Debian 12's Python is the oldest that ddhcp supports, and the same as OpenWrt 24.10's.
+build/oldest.stamp: $(VENV)/test.stamp
+	@$(BIN)/uv venv --quiet --clear --seed --python /usr/bin/python3 build/oldest
+	@$(BIN)/uv pip install --quiet --python build/oldest --require-hashes --compile-bytecode -r $(VENV)/test.lock
+	@$(BIN)/uv pip install --quiet --python build/oldest --no-deps --no-build-isolation --editable .
 	@touch $@
 
 build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons-$(COMPILE_FOR).stamp $(SOURCES) | pages
@@ -192,7 +185,7 @@ test-models: compiled ## run the tests of the core and the simulator with the co
 	exit $$status
 
 test-packages: venv-dev deb pages compiled build/wheels.stamp build/image.stamp \
-		$(call for_repetitions,build/roots.stamp build/newest-python)
+		$(call for_repetitions,build/roots.stamp)
 	@tools/unpack test slow
 	@status=0; \
 	$(PYTEST) -n $(NETNS_JOBS) $(SLOW_NETNS) --ignore tests/netns $(PYTEST_ARGS) || status=1; \
@@ -204,10 +197,10 @@ test-flood: venv-dev
 	@tools/unpack test
 	@DDHCP_REPETITIONS=1 $(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
 
-test-newest: build/newest.stamp ## run the quick tests, and those of TLS and set-up, with the newest Python (as root)
+test-oldest: build/oldest.stamp ## run the quick tests, and those of TLS and set-up, with the system's Python (as root)
 	@tools/unpack test
-	@PYTHONPATH=tests build/newest/bin/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
-	@build/newest/bin/python -m pytest -m slow $(PYTEST_ARGS) \
+	@PYTHONPATH=tests build/oldest/bin/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
+	@build/oldest/bin/python -m pytest -m slow $(PYTEST_ARGS) \
 		tests/netns/test_setup.py::test_several_interfaces_later_switches_and_a_purge \
 		tests/packaging/test_install.py tests/setup/test_setup_parts.py tests/daemon/registry/test_etcd_tls.py \
 		tests/daemon/http/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
@@ -230,14 +223,15 @@ format: venv-dev ## format the code
 	@$(BIN)/ruff format .
 	@$(BIN)/ruff check --fix .
 
-# Debian's Node.js does not run unpacked, so a machine without npm gets conda-forge's.
-WITH_NODE := PATH="$$PATH:$(CURDIR)/build/node/envs/node/bin"
+# A machine without Node.js 26 gets conda-forge's.
+WITH_NODE := PATH="$(CURDIR)/build/node/envs/node/bin:$$PATH"
+HAS_NODE := $(WITH_NODE) node -e 'process.exit(+(parseInt(process.versions.node) < 26))' 2>/dev/null
 NPM := $(WITH_NODE) tools/as-owner npm --no-audit --no-fund --no-update-notifier --ignore-scripts --loglevel error
 build/eslint.stamp: $(wildcard tools/eslint/*)
-	@command -v npm >/dev/null || command -v micromamba >/dev/null || \
-		{ echo "ESLint needs Node.js; install npm or micromamba" >&2; exit 1; }
-	@command -v npm >/dev/null || \
-		tools/as-owner micromamba create --quiet --yes --root-prefix "$(CURDIR)/build/node" --name node -c conda-forge nodejs=22
+	@$(HAS_NODE) || command -v micromamba >/dev/null || \
+		{ echo "ESLint needs Node.js 26; install it, or micromamba" >&2; exit 1; }
+	@$(HAS_NODE) || \
+		tools/as-owner micromamba create --quiet --yes --root-prefix "$(CURDIR)/build/node" --name node -c conda-forge nodejs=26
 	@tools/as-owner mkdir -p build/eslint
 	@tools/as-owner cp $^ build/eslint
 	@$(NPM) ci --prefix build/eslint
@@ -288,9 +282,10 @@ kill-test: venv-dev ## kill the daemon under load, KILLS=1000 times, and check t
 	@$(BIN)/python -m bench.kills --kills $(KILLS)
 
 FUZZ_ARGS ?=
-fuzz: venv-dev ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30 session")
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/fuzz.lock
-	@$(BIN)/python tests/fuzz/guided.py $(FUZZ_ARGS)
+# Atheris has no build for Python 3.14 or later.
+fuzz: build/oldest.stamp ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30 session")
+	@build/oldest/bin/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/fuzz.lock
+	@build/oldest/bin/python tests/fuzz/guided.py $(FUZZ_ARGS)
 
 build/mutmut.stamp: requirements/mutation.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps --upgrade \
@@ -331,12 +326,7 @@ build/deb.stamp: build/packages.stamp packaging/deb packaging/launcher README.md
 	@for wheel in dist/*.whl; do packaging/deb $$wheel build/pages build/pythons dist || exit; done
 	@touch $@
 
-# The package runs under the system's Python, which would ignore what was compiled for another version.
-deb-python: venv
-	@test $(COMPILE_FOR) = all || test "$$($(BIN)/python -V | cut -d. -f1,2)" = "$$(/usr/bin/python3 -V | cut -d. -f1,2)" || \
-		{ echo "$(VENV) has another Python than the package uses; run make clean, then make deb PYTHON=/usr/bin/python3" >&2; exit 1; }
-
-deb: deb-python build/deb.stamp ## build the Debian packages in dist/: pure Python, and compiled for this machine
+deb: build/deb.stamp ## build the Debian packages in dist/: pure Python, and compiled for this machine
 
 LOCK := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
 	--no-header --no-annotate

@@ -34,7 +34,7 @@ def run_ci(checkout: Path, broken: str, *stages: str, repetitions: str = "1") ->
     return subprocess.run([checkout / ".ci/run", *stages], env=environment, capture_output=True, text=True, timeout=120)
 
 
-@pytest.mark.parametrize(("repetitions", "left_out"), [("1", set()), ("0", {"test-flood", "test-newest"})])
+@pytest.mark.parametrize(("repetitions", "left_out"), [("1", set()), ("0", {"test-flood"})])
 def test_a_run_makes_the_targets_of_its_level(tmp_path: Path, repetitions: str, left_out: set[str]) -> None:
     result = run_ci(tmp_path, "", repetitions=repetitions)
     assert (result.returncode, result.stderr) == (0, "")

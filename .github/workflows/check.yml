@@ -39,13 +39,17 @@ jobs:
       - name: Compare the tag with the version
         if: github.ref_type == 'tag'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
-      - run: make sim
       - name: Allow user namespaces, which the runner's Ubuntu restricts
         run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - name: Install the project's Python where every user can run it
+        run: |
+          micromamba create --quiet --yes --prefix /opt/python -c conda-forge "python=$(cat .python-version)"
+          ln -s /opt/python/bin/python3.?? /usr/local/bin
+      - run: make sim PYTHON="python$(cat .python-version)"
       - if: env.IS_FULL_RUN != 'true'
         run: .ci/run
       - if: env.IS_FULL_RUN == 'true'

@@ -65,12 +65,6 @@ def test_the_package_is_compiled_for_debian_13(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.repetition
-def test_the_newest_python(tmp_path: Path) -> None:
-    lease_an_address([str(built("newest-python")), "-s", "-c", FROM_SOURCE], tmp_path)
-
-
-@pytest.mark.slow
 def test_a_python_without_memfd_and_pidfd(tmp_path: Path) -> None:
     remove = "import os; [vars(os).pop(name, 0) for name in ('memfd_create', 'pidfd_open', 'MFD_CLOEXEC')]; "
     lease_an_address([sys.executable, "-c", remove + FROM_SOURCE], tmp_path)

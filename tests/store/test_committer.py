@@ -21,6 +21,7 @@ from ddhcp.store.committer import Batch, Committer
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.writer import Writer, WriterThread, make_writer
 from ddhcp.system.clock import boot_time
+from ddhcp.system.syscalls import pidfd_open
 
 TIMEOUT_S = 30
 _WRITER = """
@@ -219,7 +220,7 @@ def test_the_writer_dies_with_the_daemon_and_inherits_no_lock_or_pipe(tmp_path: 
         (writer,) = children(daemon.pid)
         held = {os.readlink(each) for each in Path(f"/proc/{writer}/fd").iterdir()}
         assert not any("lock" in name or "pipe" in name for name in held)
-        ended = os.pidfd_open(writer)
+        ended = pidfd_open(writer)
         daemon.send_signal(signal.SIGKILL)
         ready, _, _ = select.select([ended], [], [], TIMEOUT_S)
         assert ready
