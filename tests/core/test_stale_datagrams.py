@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from ddhcp.core import effects as f
@@ -9,6 +11,7 @@ from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import RENEWLEASE, Extension, SwarmCodec, decode
 from support.swarm_helpers import PEER, POOL, claimed, lease, message, own_block
+from support.virtual_mesh import MESH, VirtualMesh
 from support.virtual_swarm import VirtualSwarm
 
 CODEC = SwarmCodec(b"\x01" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
@@ -106,3 +109,20 @@ def test_stale_replication_is_dropped_and_retransmitted() -> None:
     swarm.run_for(5)
     assert swarm.storing(offer.yiaddr) == [0, 1]
     assert POOL.index_of(offer.yiaddr) == own_block(swarm, 0)
+
+
+@pytest.mark.parametrize(
+    ("waited_s", "silent_s", "is_unreachable"),
+    [(0.0, 70, True), (5.0, 70, False), (5.0, 1100, True)],
+    ids=["keeps up", "behind", "behind, and the claims are missed too"],
+)
+def test_a_node_that_is_behind_does_not_blame_a_replica_for_lost_answers(waited_s, silent_s, is_unreachable) -> None:
+    mesh = VirtualMesh(3, replace(MESH, lease_time_s=1800, is_mesh_node=True))
+    mesh.arrive(0, 1, 2)
+    mesh.live(30)
+    mesh.cut = lambda sender, receiver: receiver == 0
+    mesh.arrive(0)
+    for _ in range(silent_s):
+        mesh.feed(0, e.SwarmReceived(b"", PEER, False, waited_s))
+        mesh.live(1)
+    assert mesh.nodes[0]._components.peers.get(mesh.addresses[1]).is_unreachable == is_unreachable
