@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import argparse
 import re
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from ..console.word_order import AnyOrderParser
 from ..control_protocol import node_table
@@ -26,8 +26,11 @@ _SORT_KEYS = {"vendor": "maker", "connected": "there", "seen": "heard", "expires
 class Parser(AnyOrderParser):
     """An argument parser that reports errors in one line, without the usage text."""
 
+    def __init__(self, **keywords: Any) -> None:
+        super().__init__(**keywords)
+        self.suggest_on_error = False  # argparse would suggest test-alert for restart
+
     def error(self, message: str) -> NoReturn:
-        message = re.sub(r"', maybe you meant \S+ \(", "' (", message)  # argparse suggests test-alert for restart
         if choice := re.search(r"invalid choice: '(.*?)' \(choose from (.*)\)$", message):
             from difflib import get_close_matches  # on demand, for a faster start
 
