@@ -85,7 +85,6 @@ build/wheels.stamp: requirements/runtime.lock requirements/dev.lock $(VENV)/dev.
 	@$(DOWNLOAD) --require-hashes -r requirements/runtime.lock
 	@sed -n 's/^\([a-z].*\) \\$$/\1/p' requirements/dev.lock >build/versions.txt
 	@$(DOWNLOAD) --constraint build/versions.txt apprise cryptography
-	@$(DOWNLOAD) --no-deps 'uvicorn<0.55' # for 0.14, from which a test upgrades
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.

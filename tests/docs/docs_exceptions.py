@@ -5,7 +5,7 @@ from __future__ import annotations
 from support import mesh_guide, releases
 
 RECURSIVE = "it runs this very test"
-WHEEL_FILE = "./ddhcp-0.15.0-py3-none-manylinux_2_36_x86_64.whl"
+WHEEL_FILE = "./ddhcp-0.16.0-py3-none-manylinux_2_36_x86_64.whl"
 WHEEL = "tests/packaging/test_wheel.py takes it from the page and runs it"
 CI_BEFORE = "CI runs it before the tests"
 CI_AFTER = "CI runs it after the tests"
@@ -129,8 +129,8 @@ NOT_RUN = {
     "make defconfig": ROUTER,
     "make package/feeds/ddhcp/openwrt/compile": ROUTER,
     "opkg remove ddhcpd": ROUTER,
-    "opkg install ./ddhcp_0.15.0-r1_all.ipk": ROUTER,
-    "apk add --allow-untrusted ./ddhcp-0.15.0-r1.apk": ROUTER,
+    "opkg install ./ddhcp_0.16.0-r1_all.ipk": ROUTER,
+    "apk add --allow-untrusted ./ddhcp-0.16.0-r1.apk": ROUTER,
     "uci set ddhcpd.settings.enabled=1": ROUTER,
     "uci set ddhcpd.settings.block_network=10.0.0.0/16": ROUTER,
     "uci commit ddhcpd": ROUTER,
@@ -158,7 +158,7 @@ RUN_INSTEAD = {
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
     "ddhcp-sim --family full --seeds 20 --json /tmp/old": "ddhcp-sim --family full --seeds 2 --json $WORK/old",
     "ddhcp-sim --family full --seeds 20 --compare /tmp/old": "ddhcp-sim --family full --seeds 2 --compare $WORK/old",
-    "ddhcp-sim --older ../ddhcp-0.14": "PYTHONPATH= ddhcp-sim --older .",
+    "ddhcp-sim --older ../ddhcp-0.15": "PYTHONPATH= ddhcp-sim --older .",
     "ddhcp-sim --scenario all": "ddhcp-sim --scenario S1",
     # Disabling a safety mechanism is expected to fail.
     "ddhcp-sim --seeds 50 --without promise": "! ddhcp-sim --seeds 2 --without promise",

@@ -24,6 +24,7 @@ COMMITS = {
     "0.12.0": "7e7a12fc",
     "0.13.0": "057f641e",
     "0.14.0": "6f751358",
+    "0.15.0": "85f285f1",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
