@@ -3,8 +3,6 @@
 Usage: python -m bench.authentication [--json]. Each value is the best of several runs.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -1,7 +1,5 @@
 """Open-loop load: all clients start within a short time and retransmit (RFC 2131 4.1) until they are bound."""
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Time the first rows of the dashboard's pages in Chromium."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Track the transactions and addresses of the load generator's DHCP clients."""
 
-from __future__ import annotations
-
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence

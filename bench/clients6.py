@@ -1,7 +1,5 @@
 """The load generator's DHCPv6 clients (RFC 8415). They share one link-local address, and differ by their DUIDs."""
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

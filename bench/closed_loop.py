@@ -1,7 +1,5 @@
 """Closed-loop load: keep a fixed number of DHCP exchanges in flight."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The configuration and command line of each server under test."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Measure the core's CPU time per exchange and memory per lease, without I/O, and print them as JSON."""
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import gc

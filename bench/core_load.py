@@ -4,8 +4,6 @@ Usage: python -m bench.core_load [--clients N] [--rounds N] [--profile] [SETUP .
 time are recorded, and replayed to fresh nodes, so that only the cores are timed. Equal digests mean equal effects.
 """
 
-from __future__ import annotations
-
 import argparse
 import cProfile
 import gc

@@ -1,7 +1,5 @@
 """Charge a load phase with the work that the servers do for it later."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace

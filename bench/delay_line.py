@@ -3,8 +3,6 @@
 Usage: python -m bench.delay_line INTERFACE INTERFACE SECONDS
 """
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

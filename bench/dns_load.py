@@ -1,7 +1,5 @@
 """Closed-loop load for a DNS server: keep a fixed number of queries for the benchmark's names in flight."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

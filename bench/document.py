@@ -3,8 +3,6 @@
 Usage: python -m bench.document [build/bench.json]
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 It accepts only the generator's frames, and derives each address from the client's MAC address.
 """
 
-from __future__ import annotations
-
 import argparse
 import struct
 import sys

@@ -6,8 +6,6 @@ without delay. All pairs use their default timers.
 Usage, as root: python -m bench.failover [--only ddhcp]
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -7,8 +7,6 @@ indicates a leak.
 Usage: python -m bench.flood [--packets 1000000] [--seed 1] [--debug]
 """
 
-from __future__ import annotations
-
 import argparse
 import errno
 import json

@@ -1,7 +1,5 @@
 """Build the load generator's DHCP frames in one buffer, patching fields and checksums in place (RFC 1624)."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Usage: python -m bench.history_cost [--periods N]. Most periods are those of gue
 One address is skewed: a laptop has had it once, and then a sensor that leases and releases it every three minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import sqlite3
 import tempfile

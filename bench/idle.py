@@ -1,7 +1,5 @@
 """Measure the peer traffic of an idle ddhcp or ddhcpd mesh with one client per node, and print it as JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Run Kea 3.0 from Debian 14, which `make bench` unpacks. All benchmarks use this one version."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path

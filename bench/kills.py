@@ -7,8 +7,6 @@ cuts the power.
 Usage: python -m bench.kills [--kills 1000] [--seed 1]
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

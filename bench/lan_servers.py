@@ -1,7 +1,5 @@
 """Run the servers of a scenario on the benchmark's network."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess

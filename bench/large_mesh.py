@@ -3,8 +3,6 @@
 "traffic" has the default timers, and takes 14 minutes. "island" has short ones, and takes 4.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

@@ -3,8 +3,6 @@
 Three equal meshes run side by side under the emulated kernel: without a DHCP server, with ddhcpd's timers, with ddhcp.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -6,8 +6,6 @@ Without --avalanche there are three phases: "unloaded" acquires leases one at a 
 exchanges in flight, and "renew" renews those leases several times.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

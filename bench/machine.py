@@ -1,7 +1,5 @@
 """Describe the machine and the programs of a benchmark run, and measure the machine's other load."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import platform

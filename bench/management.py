@@ -1,7 +1,5 @@
 """Time an operator's commands on a pair with many leases and reservations, and print JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Measure latency, CPU time and peer traffic for a burst of clients across a mesh, and print them as JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

@@ -3,8 +3,6 @@
 Each mesh has a key, DHCPv6 and leases of five minutes, takes 12 minutes, and gives a line of JSON.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

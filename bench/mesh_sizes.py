@@ -1,7 +1,5 @@
 """Measure simulated meshes of several sizes: ddhcp nodes with a key, beside models of the C daemon."""
 
-from __future__ import annotations
-
 import argparse
 import platform
 import signal

@@ -1,7 +1,5 @@
 """Count what real nodes send on their server link, as the simulator's evaluation does."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections import Counter

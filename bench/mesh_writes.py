@@ -1,7 +1,5 @@
 """Count the disk writes of mesh nodes whose devices renew, with names, HTTP and alerts. Run as root."""
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Create the namespaces and links for benchmarks. Call ``kernel.isolate()`` first."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence

@@ -6,8 +6,6 @@ and how long the last of them waited.
 Usage, as root: python -m bench.outages [--only ddhcp] [--outage empty-disk] [--jobs 9]
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -96,7 +94,7 @@ class KeaPair(Pair):
                 control.connect(str(self.directory / f"kea{server}.sock"))
                 control.sendall(b'{"command": "ha-heartbeat"}')
                 return bool(json.loads(control.recv(65536))["arguments"]["state"] == self._mode)
-        except (OSError, ValueError, KeyError):
+        except OSError, ValueError, KeyError:
             return False
 
 

@@ -1,7 +1,5 @@
 """A packet socket that sends and receives in batches (sendmmsg and recvmmsg, Linux)."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno

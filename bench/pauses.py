@@ -1,7 +1,5 @@
 """Time the longest pause of DHCP while an operator manages a large configuration in pure Python, and print JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

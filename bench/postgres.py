@@ -4,8 +4,6 @@ Usage: python -m bench.postgres HOME COMMAND... The server listens at a socket i
 root, with its default of syncing each commit.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

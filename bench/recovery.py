@@ -1,7 +1,5 @@
 """Restart one server of a pair with an empty store, time its recovery while the other renews, and print JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """Put the load generator's clients behind a relay agent."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Measure lease renewals of clients that have roamed to another node, and print the results as JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """Which runs the benchmark needs, and which of them count."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

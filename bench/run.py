@@ -1,7 +1,5 @@
 """Measure ddhcp beside other servers within a time limit, and save the results for `make performance`."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

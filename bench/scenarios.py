@@ -1,7 +1,5 @@
 """The situations in which ddhcp is compared with other servers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 DDHCP, PURE, KEA, ISC, DNSMASQ, CEILING = "ddhcp", "ddhcp-py", "kea", "isc-dhcpd", "dnsmasq", "ceiling"

@@ -1,7 +1,5 @@
 """Format figures as Markdown, and write them between the markers of a page."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Sequence
 from pathlib import Path

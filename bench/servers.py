@@ -1,7 +1,5 @@
 """The addresses of the servers under test, and the interpreter and package with which ddhcp runs."""
 
-from __future__ import annotations
-
 import functools
 import os
 import shutil

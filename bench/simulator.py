@@ -5,8 +5,6 @@ python -m bench.simulator --nodes 1000 --clients 20000 --boot 0 # a whole hour, 
 PYTHONPATH=build/simulator python -m bench.simulator             # with the core and the simulator compiled
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import sys

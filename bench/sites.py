@@ -1,7 +1,5 @@
 """Measure the etcd requests and CPU usage of idle nodes at routed sites, and print them as JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

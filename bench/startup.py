@@ -1,7 +1,5 @@
 """Measure the daemon's startup time and memory with an empty or a full lease store, and print JSON."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -85,7 +83,7 @@ def _serves(control: Path, leases: int) -> bool:
     """Return whether the daemon responds and has restored its address blocks, if it had any."""
     try:
         found = parse_statistics(b"".join(ask(control, Request(Command.STATISTICS))).decode())
-    except (CtlError, ValueError, OSError):
+    except CtlError, ValueError, OSError:
         return False
     ours = found.get("ddhcp.blocks.ours", 0)
     return not leases or (isinstance(ours, int) and ours > 0)

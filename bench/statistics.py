@@ -1,7 +1,5 @@
 """Quantiles and summaries of benchmark measurements."""
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ Usage: python -m bench.status_cost [--leases N]. A pair leases to clients that n
 fails if a status in the outage costs more than three healthy ones, since the loop that computes it also serves DHCP.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import math

@@ -4,8 +4,6 @@ Usage: python -m bench.subnets [--json] [COUNT ...]. Two cores run in virtual ti
 are CPU times of one server; an exchange includes its replication to the other.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import json

@@ -1,7 +1,5 @@
 """Run several ddhcp daemons on one server link for a benchmark. Call ``kernel.isolate()`` first."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sysconfig
@@ -145,7 +143,7 @@ class Swarm:
         try:
             text = b"".join(ask(self._socket(realm), Request(Command.STATISTICS))).decode()
             return {key: value for key, value in parse_statistics(text).items() if isinstance(value, int)}
-        except (CtlError, ValueError, OSError):
+        except CtlError, ValueError, OSError:
             return {}
 
     def pids(self) -> list[int]:

@@ -1,7 +1,5 @@
 """Measure one program in one scenario, and print JSON: a burst, new clients and renewals, or DNS answers."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

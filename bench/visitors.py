@@ -1,7 +1,5 @@
 """Measure a mesh node's memory while visitors come and go, and other nodes are replaced. Time is simulated."""
 
-from __future__ import annotations
-
 import argparse
 import platform
 import tempfile

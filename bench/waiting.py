@@ -4,8 +4,6 @@ The network has no delay, a sync takes no time, and a message takes ``core_load.
 nothing.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 

@@ -1,7 +1,5 @@
 """Count the wake-ups and disk writes of an idle server of a pair, with HTTP, DNS answers and DHCPv6. Run as root."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -3,8 +3,6 @@
 Usage: python packaging/pages.py DIRECTORY
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -1,7 +1,5 @@
 """The plugins and settings of all tests, and the fixtures for network namespaces."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import importlib

@@ -1,7 +1,5 @@
 """Programs exit silently when their output pipe closes, as with ``head``."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

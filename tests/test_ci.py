@@ -1,7 +1,5 @@
 """``.ci/run`` with a stand-in for ``make``: it goes on after a failure, and fails at its end."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The DHCP client state machine shared by the simulator and the testbed."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import random

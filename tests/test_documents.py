@@ -1,7 +1,5 @@
 """Generated documentation is up to date, and its configuration examples are valid."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Every program's --help fits an 80-column terminal."""
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

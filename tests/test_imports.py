@@ -1,7 +1,5 @@
 """Import rules: pure packages do no I/O, and each layer imports only the layers below it."""
 
-from __future__ import annotations
-
 import ast
 import re
 import subprocess
@@ -52,7 +50,6 @@ ENTRY_POINT_IMPORTS = {"ddhcp": ["ddhcp.daemon.main imports ddhcp.setup.commands
 # Standard modules allowed in pure code: no clock, global randomness, I/O, threads or global state.
 # `random` is allowed only for the type random.Random, and `logging` only for its levels.
 PURE_STDLIB = {
-    "__future__",
     "_blake2",
     "_operator",
     "abc",

@@ -1,7 +1,5 @@
 """Every log call of the program uses a registered event, at its level and with its fields."""
 
-from __future__ import annotations
-
 import ast
 import logging
 import re

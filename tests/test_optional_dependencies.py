@@ -1,7 +1,5 @@
 """With only the standard library, each command either runs or names the missing or outdated package."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tomllib

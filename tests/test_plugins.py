@@ -1,7 +1,5 @@
 """The plugins that choose the tests of a level, list their times, and find leaked threads."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """On a machine without programs, ``make test`` skips what needs them and says so. In CI, nothing may skip."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

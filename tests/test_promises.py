@@ -4,8 +4,6 @@
 configuration file, and data that the release's code stored. Those files never change.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """The steps of a release leave the version, the changelogs and the table of releases in agreement."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

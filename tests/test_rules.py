@@ -1,7 +1,5 @@
 """Every requirement in tests/rules.md is covered by a test, and the source cites no rule numbers."""
 
-from __future__ import annotations
-
 import ast
 import re
 from functools import cache

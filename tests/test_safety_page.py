@@ -1,7 +1,5 @@
 """Each rule of docs/development/safety.md names a quick test, and that test fails without the rule."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

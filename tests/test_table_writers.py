@@ -1,7 +1,5 @@
 """Write rules for the core's shared tables: every layer may read them, but each has one writer."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Flags may stand before, between and after a command's operands."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -1,7 +1,5 @@
 """The guard against tests that write to the host. A temporary folder stands in for the host's files."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Generate a Prometheus rule for each finding that merits a message and has no rule of its own."""
 
-from __future__ import annotations
-
 import json
 
 from ddhcp.daemon.health.findings import FINDINGS, STATUS_FINDINGS, FindingType, Impact

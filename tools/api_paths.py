@@ -1,7 +1,5 @@
 """Render the table of the HTTP API's paths for the manual."""
 
-from __future__ import annotations
-
 import re
 
 from ddhcp.daemon.api.declarations import COMMANDS

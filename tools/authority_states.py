@@ -1,7 +1,5 @@
 """Render the tables of ``ddhcp.core.authority`` for the manual."""
 
-from __future__ import annotations
-
 from ddhcp.core.authority import partners, standing, states, waits
 from ddhcp.daemon.health.waits import SUBJECTS
 

@@ -1,7 +1,5 @@
 """Render the block state machine as a table and a diagram for docs/explanation/protocol.md."""
 
-from __future__ import annotations
-
 import math
 
 from ddhcp.core.state.blocks import TRANSITIONS, BlockEvent, BlockState

@@ -4,8 +4,6 @@ Usage: python tools/documents.py [--check]. With --check nothing is written; the
 to date.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import re

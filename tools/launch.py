@@ -3,8 +3,6 @@
 If the command needs a library that this Python lacks, .venv is built first.
 """
 
-from __future__ import annotations
-
 import fcntl
 import importlib
 import os

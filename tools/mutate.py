@@ -4,8 +4,6 @@ Each part is copied to build/mutation/PART. A mutant runs only the part's tests 
 first. An interrupted run continues where it stopped. tests/mutants.md explains the known survivors.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Render the names of DHCP options for docs/reference/options.md."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Usage (as root): PYTHONPATH=tests python -m tools.pictures. Needs Debian's chrom
 With the argument "mesh", it takes only the picture of ``network-test play``, in a minute.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pty

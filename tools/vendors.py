@@ -3,8 +3,6 @@
 Usage: python tools/vendors.py /usr/share/ieee-data/oui.csv
 """
 
-from __future__ import annotations
-
 import csv
 import re
 import sys

@@ -1,7 +1,5 @@
 """A fake DHCP server and virtual clock for testing the load generator."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """The open-loop load generator, against a fake server."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from itertools import pairwise

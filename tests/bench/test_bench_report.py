@@ -1,7 +1,5 @@
 """Benchmark statistics, the order and time limit of the runs, and the servers' files."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

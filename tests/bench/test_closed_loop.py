@@ -1,7 +1,5 @@
 """The closed-loop load generator, against a fake server."""
 
-from __future__ import annotations
-
 import pytest
 from bench.clients import Clients
 from bench.closed_loop import MAX_TRIES, RETRY_S, SILENCE_S, ClosedLoop

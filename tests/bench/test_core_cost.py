@@ -1,7 +1,5 @@
 """The benchmark of the core."""
 
-from __future__ import annotations
-
 import pytest
 from bench.core_cost import LEASE_TIME_S, Costs, TimedNode, compare, stored
 

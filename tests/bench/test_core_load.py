@@ -1,7 +1,5 @@
 """The benchmark of the core under load."""
 
-from __future__ import annotations
-
 import pytest
 from bench.core_load import IN_FLIGHT, SETUPS, Run, replay
 

@@ -1,7 +1,5 @@
 """The benchmark counts the work that servers put off, but not the wait for that work."""
 
-from __future__ import annotations
-
 import pytest
 from bench.closed_loop import Outcome
 from bench.deferred_work import with_deferred_work

@@ -1,7 +1,5 @@
 """Writing benchmark results into the performance page and the README."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

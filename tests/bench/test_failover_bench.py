@@ -1,7 +1,5 @@
 """A short run of the failover benchmark."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench import failover

@@ -1,7 +1,5 @@
 """The load generator's frames, checked with scapy."""
 
-from __future__ import annotations
-
 import pytest
 from bench.frames import (
     ACK,

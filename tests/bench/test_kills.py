@@ -1,7 +1,5 @@
 """The daemon, killed at random moments under load, loses no lease that it acknowledged."""
 
-from __future__ import annotations
-
 import dataclasses
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The benchmarks of simulated meshes, at tiny sizes."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The benchmarks over real links, with few clients."""
 
-from __future__ import annotations
-
 import pytest
 from bench.rounds import ALONE, Job
 from bench.run import run_job

@@ -1,7 +1,5 @@
 """The work of a status in an outage, counted in function calls."""
 
-from __future__ import annotations
-
 import cProfile
 import pstats
 

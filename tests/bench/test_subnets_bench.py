@@ -1,7 +1,5 @@
 """The subnet benchmark runs, and the figures that do not depend on the machine scale as they should."""
 
-from __future__ import annotations
-
 import pytest
 from bench.subnets import measure
 

@@ -1,7 +1,5 @@
 """Compare what servers made of one conversation. Nothing here depends on the version of DHCP."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 DDHCP_CONVERSATION_SEEDS sets the seeds: a count, or FIRST-LAST.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

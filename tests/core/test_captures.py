@@ -1,7 +1,5 @@
 """Replay packet captures of ddhcpd nodes and real clients to a ddhcp node."""
 
-from __future__ import annotations
-
 import random
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What a node tells the dashboard about a device: its move to another server, and the options of its next renewal."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Status reported by a node: startup progress, and peers with mismatched pool parameters."""
 
-from __future__ import annotations
-
 import random
 
 from ddhcp.core import Node, NodeConfig, Pool

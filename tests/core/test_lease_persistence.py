@@ -1,7 +1,5 @@
 """Acknowledged leases survive a crash, although not every renewal is written to the store."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """Property tests of whole nodes: arbitrary peer datagrams, and address uniqueness under packet loss."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

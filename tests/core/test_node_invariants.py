@@ -1,7 +1,5 @@
 """Stateful property test of one node under client messages, peer claims, link loss and crashes."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Ordering of effects under disk and link failures, tested with a model driver."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

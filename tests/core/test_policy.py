@@ -1,7 +1,5 @@
 """Validation of DHCP policies, and its error messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

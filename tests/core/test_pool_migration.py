@@ -1,7 +1,5 @@
 """A rolling change of the pool causes no duplicate addresses."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The routed port is open to anybody, and the daemon takes a reply on it as the sign of a routed peer."""
 
-from __future__ import annotations
-
 import random
 from ipaddress import IPv6Address
 

@@ -1,7 +1,5 @@
 """A node is judged by what its clients get, and ordinary traffic raises no alarm."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

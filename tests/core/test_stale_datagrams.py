@@ -1,7 +1,5 @@
 """Datagrams that waited in the socket while the process was paused are judged by their arrival time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

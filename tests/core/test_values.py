@@ -1,7 +1,5 @@
 """Configuration values are immutable, and values on the packet path are hashable."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 from dataclasses import FrozenInstanceError

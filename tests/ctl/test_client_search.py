@@ -1,7 +1,5 @@
 """Searching clients by parts of their names."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.control_protocol.client_search import matcher

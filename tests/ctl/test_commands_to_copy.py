@@ -1,7 +1,5 @@
 """A command in a message stays on one line, wherever the line ends."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Callable
 

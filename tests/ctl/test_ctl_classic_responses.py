@@ -1,7 +1,5 @@
 """Parsing of ddhcpd's control responses."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """ddhcpctl subcommands against a fake ddhcp or ddhcpd control socket."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """``ddhcpctl key`` writes files that the daemon accepts."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 

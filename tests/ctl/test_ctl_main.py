@@ -1,7 +1,5 @@
 """ddhcpctl's classic flags, socket discovery and error handling, against a fake daemon."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Encoding and parsing of control socket requests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

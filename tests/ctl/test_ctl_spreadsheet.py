@@ -1,7 +1,5 @@
 """CSV as spreadsheet programs save and open it."""
 
-from __future__ import annotations
-
 import csv
 import io
 

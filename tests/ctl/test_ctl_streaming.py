@@ -1,7 +1,5 @@
 """Streaming output of long lists, as text and JSON."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Searching and sorting the leases of all nodes; ``ddhcpctl reserve`` and ``history``."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

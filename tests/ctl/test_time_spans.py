@@ -1,7 +1,5 @@
 """The times and days that ``history --at`` takes."""
 
-from __future__ import annotations
-
 import argparse
 from datetime import datetime
 

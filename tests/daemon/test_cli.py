@@ -1,7 +1,5 @@
 """The command line: classic flags and their long spellings, defaults, and what is refused before anything runs."""
 
-from __future__ import annotations
-
 import os
 from ipaddress import IPv4Network
 from pathlib import Path

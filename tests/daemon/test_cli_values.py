@@ -1,7 +1,5 @@
 """Invalid command-line values and combinations are rejected in one line, before anything is opened."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

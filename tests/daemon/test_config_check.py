@@ -1,7 +1,5 @@
 """``--check-config`` reports startup errors and warns about doubtful settings."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 
 import pytest

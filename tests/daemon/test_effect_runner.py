@@ -1,7 +1,5 @@
 """Ordering of sends and commits: an ACK waits for its own lease row, a claim for all earlier rows."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import select

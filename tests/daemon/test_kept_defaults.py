@@ -1,7 +1,5 @@
 """A server without a configured router or DNS server keeps the ones that it has found."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -25,8 +25,6 @@ of step 6 need your own test. To add a field, follow ``fqdn_flags``:
    the changelog. Raise its number in ``tests/daemon/history/test_history.py``, and run ``make docs``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sqlite3
 from dataclasses import fields, replace

@@ -1,7 +1,5 @@
 """The features of the lived-in network work together."""
 
-from __future__ import annotations
-
 import re
 from itertools import count, takewhile
 

@@ -1,7 +1,5 @@
 """What a node assumes while it hears nobody: for how long it listens, and whether it is in a mesh."""
 
-from __future__ import annotations
-
 import random
 from ipaddress import IPv4Network
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The event loop with handler exceptions, a dead store writer and clock jumps."""
 
-from __future__ import annotations
-
 import logging
 import os
 import random

@@ -1,7 +1,5 @@
 """Start, reload, ``--check-config``, edits and a partner's changes agree on which configurations are valid."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import tempfile

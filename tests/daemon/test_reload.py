@@ -1,7 +1,5 @@
 """Configuration reload: applied settings, settings that need a restart, and invalid files."""
 
-from __future__ import annotations
-
 import logging
 import os
 import selectors

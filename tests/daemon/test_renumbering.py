@@ -1,7 +1,5 @@
 """A server from ``ddhcp init`` moves to another network: the review, the findings, and the edits that follow."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import random

@@ -1,7 +1,5 @@
 """Messages for the tests of ddhcp.dhcp: real ones from a capture, and ones that scapy writes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The destination of replies (RFC 2131 4.1, 4.3.2, 4.3.5)."""
 
-from __future__ import annotations
-
 import pytest
 from dhcp_samples import MAC
 from hypothesis import given

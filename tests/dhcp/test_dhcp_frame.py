@@ -1,7 +1,5 @@
 """Ethernet/IPv4/UDP frames, checked against scapy and captures of a real client."""
 
-from __future__ import annotations
-
 import ipaddress
 import struct
 

@@ -1,7 +1,5 @@
 """Request parsing, validation and client identity, checked against scapy."""
 
-from __future__ import annotations
-
 import ipaddress
 
 import pytest

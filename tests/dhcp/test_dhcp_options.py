@@ -1,7 +1,5 @@
 """Options by name and as text; names, routes and nested options on the wire."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

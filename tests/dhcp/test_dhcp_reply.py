@@ -1,7 +1,5 @@
 """Encoding of OFFER, ACK and NAK (RFC 2131 Table 3), checked with scapy."""
 
-from __future__ import annotations
-
 import ipaddress
 from typing import Any
 

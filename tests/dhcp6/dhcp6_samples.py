@@ -1,7 +1,5 @@
 """Generated DHCPv6 messages, and their translation for scapy, which judges the codec."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address
 
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Decoding, encoding and validation of DHCPv6 messages, checked against scapy."""
 
-from __future__ import annotations
-
 import pytest
 from dhcp6_samples import CLIENT, MESSAGES, SERVER, number, scapy_bytes
 from hypothesis import given, settings

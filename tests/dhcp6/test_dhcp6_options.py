@@ -1,7 +1,5 @@
 """DHCPv6 option names, and values as text."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

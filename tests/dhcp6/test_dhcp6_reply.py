@@ -1,7 +1,5 @@
 """A server's DHCPv6 answers, as scapy reads them."""
 
-from __future__ import annotations
-
 import pytest
 from dhcp6_samples import CLIENT, IAS, RELAYS, SERVER, number
 from hypothesis import given, settings

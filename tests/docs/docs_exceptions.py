@@ -1,7 +1,5 @@
 """Commands in the manual that the tests skip or replace, with the reasons."""
 
-from __future__ import annotations
-
 from support import mesh_guide, releases
 
 RECURSIVE = "it runs this very test"

@@ -1,7 +1,5 @@
 """Extract commands and code blocks from the manual's pages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Run the manual's commands in order, page by page."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

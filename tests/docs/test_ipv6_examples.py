@@ -1,7 +1,5 @@
 """What clients get from the examples of docs/how-to/ipv6.md."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, IPv6Network
 
 import docs_pages as pages

@@ -1,7 +1,5 @@
 """One emulated machine for all tests here, emptied after each."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The daemon on the second disk never syncs its store.
 """
 
-from __future__ import annotations
-
 import itertools
 import select
 import socket

@@ -1,7 +1,5 @@
 """Meshes on batman-adv, in the layouts of docs/how-to/mesh.md and mesh-layouts.md."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 
 import pytest

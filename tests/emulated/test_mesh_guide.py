@@ -1,7 +1,5 @@
 """Both layouts of the mesh guides by their commands, as in tests/netns, but on real batman-adv."""
 
-from __future__ import annotations
-
 import compileall
 import subprocess
 import sys

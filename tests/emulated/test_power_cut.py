@@ -1,7 +1,5 @@
 """A power cut under load loses no acknowledged lease. Unlike the death of a process, it empties the page cache."""
 
-from __future__ import annotations
-
 import compileall
 import contextlib
 import os

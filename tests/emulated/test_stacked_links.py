@@ -1,7 +1,5 @@
 """Failover pairs on links that not every kernel has."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

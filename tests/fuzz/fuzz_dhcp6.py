@@ -1,7 +1,5 @@
 """The fuzz targets of DHCPv6, and their seeds."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import replace

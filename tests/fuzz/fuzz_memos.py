@@ -1,7 +1,5 @@
 """Generate the management messages that daemons exchange in MEMO from fuzzer input."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Generate peer messages from fuzzer input."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from fuzz_memos import memo_payload

@@ -1,7 +1,5 @@
 """The seed corpus of each fuzz target. All seeds are valid inputs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import fuzz_dhcp6

@@ -4,8 +4,6 @@ Invariants are checked after each step. Those that assume honest peers (unique a
 until the first peer message.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import random

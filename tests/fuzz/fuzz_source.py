@@ -1,11 +1,6 @@
 """Decode fuzzer input into values. Any bytes are valid, and small mutations cause small changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class Source:
@@ -53,6 +48,6 @@ class Source:
         """Read a Boolean."""
         return bool(self.number(1) & 1)
 
-    def pick(self, values: Sequence[T]) -> T:
+    def pick[T](self, values: Sequence[T]) -> T:
         """One of up to 256 values."""
         return values[self.below(len(values))]

@@ -4,8 +4,6 @@ A target takes bytes. It fails by raising AssertionError for a violated invarian
 Log events are formatted as with debug logging.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -4,8 +4,6 @@ Each target runs in its own process and keeps its corpus in build/fuzz/TARGET. A
 build/fuzz/TARGET-*, and the exit status is 1.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Run the fuzz targets on their seeds and on deterministic mutations. `make fuzz` is the coverage-guided run."""
 
-from __future__ import annotations
-
 import random
 
 import fuzz_dhcp6

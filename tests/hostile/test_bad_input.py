@@ -3,8 +3,6 @@
 Bad store rows, control requests and configuration files are tested in tests/store, daemon and settings.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

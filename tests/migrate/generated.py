@@ -1,7 +1,5 @@
 """Seeded configurations for dhcpd, dnsmasq and Kea, and clients that exercise them."""
 
-from __future__ import annotations
-
 import json
 from random import Random
 

@@ -1,7 +1,5 @@
 """Import configurations, and probe a node that runs the result in virtual time."""
 
-from __future__ import annotations
-
 import random
 import tomllib
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Import DHCPv6 configurations and leases, and let clients talk to a node that runs the result in virtual time."""
 
-from __future__ import annotations
-
 import random
 import time
 from ipaddress import IPv6Interface

@@ -1,7 +1,5 @@
 """Compare the offers of dhcpd, dnsmasq or Kea with those of the imported configuration."""
 
-from __future__ import annotations
-
 import select
 from ipaddress import IPv4Interface
 

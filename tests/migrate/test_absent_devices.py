@@ -1,7 +1,5 @@
 """Devices that are off during a change-over find their addresses again."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from ipaddress import IPv4Address

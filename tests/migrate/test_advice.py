@@ -1,7 +1,5 @@
 """What clients get from the real dnsmasq, radvd and ddhcp after an operator has followed the report's next steps."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

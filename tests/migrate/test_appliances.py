@@ -1,7 +1,5 @@
 """What clients get after an import from pfSense, OPNsense, Windows and RouterOS."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """``ddhcp-import`` with captures: their formats, and which differences count. scapy writes the files."""
 
-from __future__ import annotations
-
 import json
 import random
 import struct

@@ -1,7 +1,5 @@
 """Captures of the real dnsmasq, Kea and dhcpd show no difference after an import, and show each planted mistake."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import select

@@ -3,8 +3,6 @@
 DDHCP_IMPORT_SEEDS sets the number of generated configurations per server.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

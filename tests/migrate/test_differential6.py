@@ -1,7 +1,5 @@
 """Clients of the real dhcpd -6, dnsmasq and kea-dhcp6 keep their leases and options after the import."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Importing the configuration and leases of dnsmasq, OpenWrt and Pi-hole."""
 
-from __future__ import annotations
-
 import tomllib
 from ipaddress import IPv4Interface
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What DHCPv6 clients get after the import of dnsmasq's, Pi-hole's and OpenWrt's files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

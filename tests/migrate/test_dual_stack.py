@@ -1,7 +1,5 @@
 """An IPv4 and an IPv6 configuration become one file, in which neither changes what the other's clients get."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

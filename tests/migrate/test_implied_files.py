@@ -1,7 +1,5 @@
 """A file that a copied configuration implies is imported from the copy, or the report names it."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Interface
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The ddhcp-import command: output files, errors and the lease store."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

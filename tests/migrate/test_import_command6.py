@@ -1,7 +1,5 @@
 """ddhcp-import with DHCPv6 files: its arguments and output, and that it writes only valid configurations."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from ipaddress import IPv4Interface

@@ -1,7 +1,5 @@
 """Nothing changes silently: unread statements, the report, interfaces and relays, and the steps after the import."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What the old server calls a device becomes its label, and not its host name."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

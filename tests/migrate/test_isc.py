@@ -1,7 +1,5 @@
 """ISC dhcpd's configuration and leases."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What DHCPv6 clients get after the import of dhcpd6.conf and dhcpd6.leases."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

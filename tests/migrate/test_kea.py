@@ -1,7 +1,5 @@
 """Kea's configuration and leases."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What DHCPv6 clients get after the import of kea-dhcp6's configuration and leases."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import IPv6Address, IPv6Network
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which lease of an old server's files counts, whose it is, and when it ends."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

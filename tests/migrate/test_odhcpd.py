@@ -1,7 +1,5 @@
 """OpenWrt's DHCPv6 service moves to ddhcp."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The import reads the files and serves the interfaces that the old server did, and reports what stays with it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

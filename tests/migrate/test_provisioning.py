@@ -1,7 +1,5 @@
 """Configurations that provision devices: the real servers and ddhcp make the same offers, and nothing is reported."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The import carries the old DHCPv6 server's DUID over, from its configuration or from where it has stored it."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The guide's steps that merge two Pi-holes, each of which leases half of a range."""
 
-from __future__ import annotations
-
 import re
 import time
 import tomllib

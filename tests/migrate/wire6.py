@@ -1,7 +1,5 @@
 """Connect the DHCPv6 clients of the tests to a real server in the lab."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections.abc import Iterator

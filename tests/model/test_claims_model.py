@@ -1,7 +1,5 @@
 """Verify the rules for two rival replica sets with SPIN, and show that each one is necessary."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.models import check, rules_of

@@ -1,7 +1,5 @@
 """Verify with SPIN what a partner may say about a block after it has lost its disk, and that each rule is necessary."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.models import assert_safe, counterexample, rules_of

@@ -1,7 +1,5 @@
 """Verify the rules for RELEASE and DECLINE with SPIN, and show that each is necessary."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.models import check, rules_of

@@ -1,7 +1,5 @@
 """Verify the failover rules with SPIN, and show that each one is necessary."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.models import check, rules_of

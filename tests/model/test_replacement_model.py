@@ -1,7 +1,5 @@
 """Verify the rules for a server that joins beside a missing one with SPIN, and show that each is necessary."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.models import assert_safe, counterexample, rules_of

@@ -1,7 +1,5 @@
 """Verify with SPIN the wait for a lost partner's share among three partners, and show that each rule is necessary."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.models import assert_safe, counterexample, rules_of

@@ -1,7 +1,5 @@
 """Verify with SPIN that the stored terms and losses give a safe hold, and show that each rule is necessary."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.models import assert_safe, counterexample, rules_of

@@ -1,7 +1,5 @@
 """ARP conflict detection by the real daemon."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Real automation tools against a pair made by ``init`` and ``join``, and Kea's control API beside Kea's own."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """``ddhcp backup`` and ``ddhcp init --from`` after the loss of all servers. tests/docs repeats it under systemd."""
 
-from __future__ import annotations
-
 import json
 import urllib.request
 from contextlib import closing

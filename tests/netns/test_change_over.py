@@ -1,7 +1,5 @@
 """``ddhcp init --from`` beside a running dnsmasq, on hosts without systemd. The manual's test covers systemd."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pty

@@ -1,7 +1,5 @@
 """``ddhcpctl check`` finds the faults that are planted in a pair made by ``ddhcp init`` and ``ddhcp join``."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

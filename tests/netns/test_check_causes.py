@@ -1,7 +1,5 @@
 """``ddhcpctl check`` names a home router among a mesh node's devices, and an address that two nodes have."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from pathlib import Path

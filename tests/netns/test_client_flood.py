@@ -1,7 +1,5 @@
 """A flood of spoofed DHCP messages does not cost existing clients their addresses, replies or hook calls."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import socket

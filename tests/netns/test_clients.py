@@ -3,8 +3,6 @@
 The tests check the client's interface address, hook events and lease file, and decode its packets with scapy.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import signal

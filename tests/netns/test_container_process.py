@@ -1,7 +1,5 @@
 """``ddhcp container`` without an engine."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from ipaddress import IPv4Address
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The real daemon: startup errors, link changes, the control socket and shutdown."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The dashboard in Chromium against real nodes: live updates, outages, the block map and signing in."""
 
-from __future__ import annotations
-
 import random
 import re
 import time
@@ -9,7 +7,6 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 from playwright.sync_api import Page, Route, expect
@@ -26,7 +23,6 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PATIENCE_S = 60
 TOKEN = "a-token-that-nobody-guesses"
-T = TypeVar("T")
 
 
 class Site:
@@ -49,7 +45,7 @@ class Site:
         self.forwarder = Forwarder(directory / "http.sock")
         self.url = f"http://127.0.0.1:{self.forwarder.port}/"
 
-    def do(self, action: Callable[[], T]) -> T:
+    def do[T](self, action: Callable[[], T]) -> T:
         """Run a mesh action outside the browser's event loop.
 
         All actions share one thread, because child processes die with the thread that started them.

@@ -1,7 +1,5 @@
 """DHCPv6 and shortened leases in the dashboard, in Chromium against a dual-stack pair in virtual time."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from ipaddress import IPv6Address

@@ -1,7 +1,5 @@
 """The chores of the how-to pages in Chromium, on the lived-in network, judged by what clients get."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json
@@ -579,7 +577,7 @@ def second_pair(browser, tmp_path):
     """Another pair, which a test may break: its switch, its servers, their token, and the first one's dashboard."""
     with contextlib.ExitStack() as resources:
         switch = resources.enter_context(contextlib.closing(Switch(tmp_path, "switch1", "192.168.9.1")))
-        roof, garage = map(switch.host, ("roof", "garage"), SECOND_PAIR)
+        roof, garage = map(switch.host, ("roof", "garage"), SECOND_PAIR, strict=False)
         printed = roof.json("ddhcp init")
         garage.run(printed["join_command"])
         token = printed["dashboard"].partition("#token=")[2]

@@ -1,7 +1,5 @@
 """The list of devices and a device's page in Chromium, on a real pair."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 

@@ -1,7 +1,5 @@
 """The forms in Chromium: nothing is applied unseen, and nothing that was typed is lost."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """The verdict on health in Chromium, and the next step that it offers, while a real pair fills up and breaks."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import re

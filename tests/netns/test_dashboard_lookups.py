@@ -1,7 +1,5 @@
 """What the dashboard counts and looks up, in Chromium against the lived-in network in virtual time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The Overview of a real pair in Chromium, on both servers, while one of them dies."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import re

@@ -1,7 +1,5 @@
 """The Overview's picture in Chromium, for meshes and mishaps that are staged in the answers of the API."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Waits and findings in the dashboard, in Chromium against the lived-in network in virtual time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """Daemons that serve DHCPv6 to real clients, on the link and behind real relay agents."""
 
-from __future__ import annotations
-
 import re
 import select
 import signal

@@ -1,7 +1,5 @@
 """The DHCPv6 driver on real interfaces, without a node: sockets, router advertisements and routes."""
 
-from __future__ import annotations
-
 import logging
 import math
 import selectors

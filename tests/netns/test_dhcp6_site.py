@@ -1,7 +1,5 @@
 """Daemons follow the prefix that a real router advertises, and serve many dual-stack interfaces."""
 
-from __future__ import annotations
-
 import json
 import re
 import resource

@@ -1,7 +1,5 @@
 """RFC 4703 conflict resolution against real BIND and Knot."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from base64 import b64encode

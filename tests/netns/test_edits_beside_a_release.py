@@ -1,7 +1,5 @@
 """During a rolling upgrade, a pair converges after concurrent edits of one subnet, whichever side edits last."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 

@@ -1,7 +1,5 @@
 """etcd set up as the manual says on Debian, and nodes that start before their tunnel."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

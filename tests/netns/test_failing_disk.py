@@ -3,8 +3,6 @@
 No lease is acknowledged before it is persisted, renewals continue, and the daemon recovers without a restart.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

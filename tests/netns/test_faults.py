@@ -4,8 +4,6 @@
 duplicates if nodes relied on that timeout alone.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 import select

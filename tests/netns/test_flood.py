@@ -1,7 +1,5 @@
 """A flood of malformed packets on both links of a real daemon with debug logging (I6, I11, I35, I36)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A client bridge without an IPv4 address, as on Gluon; tests/emulated has the same with batman-adv."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 

@@ -1,7 +1,5 @@
 """HTTP listeners on a router with a client network and a management network."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

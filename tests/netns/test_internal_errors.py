@@ -1,7 +1,5 @@
 """A bug that a packet triggers in the core, as the other clients of real daemons see it."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A router without stored claims whose server link has a carrier before it passes packets."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 

@@ -1,7 +1,5 @@
 """The lived-in network on real daemons, through an upgrade, an edit, two failures and a replaced disk."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from functools import partial

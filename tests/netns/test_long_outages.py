@@ -1,7 +1,5 @@
 """A real pair with default failover settings, in an outage of twelve lease times."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 import time

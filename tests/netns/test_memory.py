@@ -4,8 +4,6 @@ The daemon's data is confined to the unit's limit, and its resident peak must st
 DDHCP_MEMORY_HOSTS sets how many reservations it has meanwhile.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

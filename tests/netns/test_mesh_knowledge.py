@@ -1,7 +1,5 @@
 """Real mesh nodes act on what their peers know, and do not keep asking for it."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The recipe of docs/how-to/mesh.md, with a bridge in place of batman-adv."""
 
-from __future__ import annotations
-
 import compileall
 from contextlib import ExitStack
 from pathlib import Path

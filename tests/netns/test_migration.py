@@ -1,7 +1,5 @@
 """Migration from real dnsmasq, Kea and ISC dhcpd servers with ddhcp-import."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """The manual's steps for growing and moving a pair's subnet, judged by what devices with udhcpc reach afterwards."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from ipaddress import IPv4Interface, IPv4Network

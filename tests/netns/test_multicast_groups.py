@@ -1,7 +1,5 @@
 """A node says so if a filter keeps one of the two multicast groups from it."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 

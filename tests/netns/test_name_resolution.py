@@ -1,7 +1,5 @@
 """Clients resolve each other through a failover pair, directly and by the manual's forwarding rules."""
 
-from __future__ import annotations
-
 import random
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """An office follows the guide from one dnsmasq to a pair. Its devices are the judges, after each machine's death."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Outages of a real pair of daemons, as clients and the operator see them."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable, Iterator

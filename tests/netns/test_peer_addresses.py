@@ -1,7 +1,5 @@
 """Real pairs whose servers are in different networks, or whose addresses change."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """A node keeps serving clients during a flood of each peer message type."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

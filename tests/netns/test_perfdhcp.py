@@ -1,7 +1,5 @@
 """Relayed load from perfdhcp, Kea's load generator."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

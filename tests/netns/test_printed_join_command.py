@@ -36,7 +36,7 @@ def resolved(server):
 @pytest.mark.repetition
 def test_a_replacement_answers_dns_keeps_the_takeover_rule_and_reports_the_death_of_its_partner(site):
     switch, web = site
-    attic, cellar, garage = map(switch.host, ("attic", "cellar", "garage"), (FIRST, SECOND, THIRD))
+    attic, cellar, garage = map(switch.host, ("attic", "cellar", "garage"), (FIRST, SECOND, THIRD), strict=False)
     token = attic.json(f"ddhcp init --domain home.arpa --notify http://{web.address}/SECRET")["join_token"]
     attic.run(APPEND, given='failover.peer-down-after = "never"\n')
     attic.run("ddhcpctl reserve 02:00:5e:10:00:01 192.168.1.20 --name printer")

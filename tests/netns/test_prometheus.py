@@ -1,7 +1,5 @@
 """A real Prometheus scrapes real nodes: the Grafana queries return data, and an alert fires."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

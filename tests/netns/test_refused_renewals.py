@@ -4,8 +4,6 @@ T2 is most of an hour away, so a client that misses its NAK stays where it is. I
 also relays unicasts.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """``ddhcp rotate-key`` on a pair that ``init`` and ``join`` set up. tests/docs repeats it under systemd."""
 
-from __future__ import annotations
-
 import http.client
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """The seed of the tests decides MAC addresses and a daemon's choices, but no key and no nonce."""
 
-from __future__ import annotations
-
 import random
 import secrets
 from contextlib import closing

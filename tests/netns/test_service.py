@@ -1,7 +1,5 @@
 """The daemon as a service: in the background, as a user with two capabilities, with a hook."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

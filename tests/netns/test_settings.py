@@ -1,7 +1,5 @@
 """The real daemon with a configuration file: minimal setup, reloading and dropping privileges."""
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

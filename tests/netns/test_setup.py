@@ -1,7 +1,5 @@
 """``ddhcp init`` and ``ddhcp join`` on hosts without systemd, judged by what clients get."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """``ddhcp init`` and ``ddhcp join`` on gateways and on mesh nodes, judged by what clients get."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``ddhcp init --ipv6`` and ``ddhcp join`` make a pair that follows the prefix of its link."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

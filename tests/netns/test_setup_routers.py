@@ -1,7 +1,5 @@
 """A router and its partners give devices what the set-up has printed, after a power cut and beside version 0.9."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from itertools import permutations

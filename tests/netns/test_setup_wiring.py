@@ -1,7 +1,5 @@
 """The set-up names a wrong wiring before it writes a file, and ``check`` does so later."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Protocol extensions between real daemons: replication, persisted peers and authentication."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import sqlite3

@@ -1,7 +1,5 @@
 """An operator's routine tasks on three real nodes that are configured with nothing but a key."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import subprocess

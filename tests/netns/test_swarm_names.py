@@ -1,7 +1,5 @@
 """Host names end to end: real daemons, DHCP clients and name servers."""
 
-from __future__ import annotations
-
 import random
 import re
 import signal

@@ -1,7 +1,5 @@
 """Swarm-wide leases and reservations in the dashboard and ddhcpctl, with five nodes and sixty clients."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A failover pair on one LAN with default settings: clients are unaffected by the loss of either server."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

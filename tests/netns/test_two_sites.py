@@ -1,7 +1,5 @@
 """Two routed sites without multicast, coordinated by an etcd cluster that loses and regains quorum."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A pair of servers with unrelated client networks, a real relay agent and real clients."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

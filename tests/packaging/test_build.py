@@ -1,7 +1,5 @@
 """`pip install` of a checkout without a working C compiler."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The list of modules that ``setup.py`` compiles. ``make test-compiled`` builds and tests them."""
 
-from __future__ import annotations
-
 import runpy
 from pathlib import Path
 

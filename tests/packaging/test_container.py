@@ -1,7 +1,5 @@
 """The image and the compose files, run by Podman on a pair of private hosts."""
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.request

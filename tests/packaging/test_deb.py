@@ -1,7 +1,5 @@
 """The Debian package: built, installed into a throw-away copy of this machine, and run as systemd would run it."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """The launchers of a checkout in which nothing is built, on a Python without libraries."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

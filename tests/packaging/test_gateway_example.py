@@ -1,7 +1,5 @@
 """The example that ties batman-adv's gateway mode to a real daemon; tests/emulated runs it with batman-adv."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The installation of the service after pip or pipx, with systemd's own tools working in a directory."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """A DHCPv4 server loads no module of a feature that is off, since code is most of an idle daemon's memory."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

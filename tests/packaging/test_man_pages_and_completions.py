@@ -1,7 +1,5 @@
 """Generated shell completions in real shells, and man pages under mandoc's lint."""
 
-from __future__ import annotations
-
 import os
 import pty
 import select

@@ -1,7 +1,5 @@
 """The mesh recipe's settings and passphrase, as people type and save them, and what the daemons get."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

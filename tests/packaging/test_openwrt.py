@@ -1,7 +1,5 @@
 """The OpenWrt package's dependencies and init script, run in BusyBox sh."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

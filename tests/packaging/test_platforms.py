@@ -1,7 +1,5 @@
 """The daemon leases an address on other processors and Pythons, on a router, and in a container's confinement."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A daemon runs while its installed files are replaced, and does not start if its user cannot read them."""
 
-from __future__ import annotations
-
 import py_compile
 import shutil
 import subprocess

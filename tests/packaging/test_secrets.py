@@ -1,7 +1,5 @@
 """Permissions of keys and tokens created with the manual's commands."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -47,7 +45,7 @@ def can(user: int, read: Callable[[], object]) -> bool:
             os.setresuid(user, user, user)
             read()
             status = 0
-        except (StartError, OSError):
+        except StartError, OSError:
             status = 2
         finally:
             os._exit(status)

@@ -1,7 +1,5 @@
 """Offline installation of the wheel with the manual's pipx and uv commands, and ``ddhcp-install``."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Recommendations and input validation of ddhcp-plan."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Arduino's Ethernet library renews in the form of a selection, and keeps naming its first server."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """A client that misses its NAKs still moves to its reservation, and one that cannot move is not refused all day."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Real clients are served despite their quirks."""
 
-from __future__ import annotations
-
 import pytest
 from scapy.layers.dhcp import BOOTP, DHCP
 

@@ -24,8 +24,6 @@ A BLOCK is a number or ``n0.block``, node 0's first; an ADDRESS is dotted, or ``
 offered or given, or BLOCK:OFFSET.
 """
 
-from __future__ import annotations
-
 import heapq
 import logging
 import random

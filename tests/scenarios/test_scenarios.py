@@ -1,7 +1,5 @@
 """Run the scenario scripts and compare their output with the recorded one (see ``scenario.py``)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

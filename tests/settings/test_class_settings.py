@@ -1,7 +1,5 @@
 """Client classes, and subnets and ranges restricted to them, in the configuration file."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.console.errors import StartError

@@ -1,7 +1,5 @@
 """A setting that an operator makes on one server reaches the devices, also from the partner."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

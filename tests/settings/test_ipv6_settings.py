@@ -1,7 +1,5 @@
 """The settings of DHCPv6: what they become, how they are spelled, and what is refused."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from ipaddress import IPv6Address

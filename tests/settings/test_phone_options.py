@@ -1,7 +1,5 @@
 """SIP servers and voice VLANs are written without hexadecimal, and a value that may be misread gets a warning."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.dhcp import encode_option, option_text

@@ -1,7 +1,5 @@
 """Parsing of the configuration file, and error messages with line and key."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Network

@@ -1,7 +1,5 @@
 """From settings and interfaces to the subnets that are served, their status, and the default store."""
 
-from __future__ import annotations
-
 import os
 import random
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The value "this-server" of the global routers and DNS servers."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.console.errors import StartError

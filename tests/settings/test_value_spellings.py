@@ -1,7 +1,5 @@
 """Common spellings of values and file encodings are accepted, or rejected with the correct form."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 
 import pytest

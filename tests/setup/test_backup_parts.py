@@ -1,7 +1,5 @@
 """The file of a backup, and what clients get from a store that is days old."""
 
-from __future__ import annotations
-
 import contextlib
 from ipaddress import IPv4Interface
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Backup and restore on real files, without interfaces and a service manager."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import errno

@@ -1,7 +1,5 @@
 """Which of a container's variables each start applies. tests/packaging has what devices then get from the image."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import shutil

@@ -1,7 +1,5 @@
 """What the set-up shares and prints for gateways and for mesh nodes."""
 
-from __future__ import annotations
-
 import io
 import tomllib
 from ipaddress import IPv4Interface

@@ -1,7 +1,5 @@
 """The join token and the first policy of ``ddhcp init``."""
 
-from __future__ import annotations
-
 import tomllib
 from ipaddress import IPv4Address, IPv4Network
 

@@ -1,7 +1,5 @@
 """Who can read and replace the secrets that the set-up commands write, and what a rotation reports."""
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

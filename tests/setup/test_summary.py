@@ -1,7 +1,5 @@
 """What ``ddhcp init`` and ``ddhcp join`` print on a server that has findings."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from ipaddress import IPv4Interface
 from unittest import mock

@@ -1,7 +1,5 @@
 """What a mesh node without a disk gives its devices after a boot must hold in a split."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.sim.evaluation.mesh import Mesh, Run

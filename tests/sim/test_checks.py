@@ -1,7 +1,5 @@
 """Unit tests of the simulator's network, fault generator, invariant checkers and shrinker."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import itertools

@@ -1,7 +1,5 @@
 """The model of ddhcpd does what the C source does, where that changes the evaluation's figures."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core.events import SwarmReceived

@@ -1,7 +1,5 @@
 """The checks judge IPv6 addresses and delegated prefixes, and report planted faults."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The evaluation: its judge, its counts, and the page that reports them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Each scenario family produces the situation that it targets, reproducibly."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Outages of servers on a LAN, and the client-side checks that judge them."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Simulations that include nodes of an older ddhcp release, loaded from a directory."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

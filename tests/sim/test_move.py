@@ -1,7 +1,5 @@
 """A community replaces ddhcpd by ddhcp, node by node, and its devices keep their addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.sim.evaluation.mesh import Mesh, Run

@@ -1,7 +1,5 @@
 """Edits, visitors, odd clients and lossy links, and the checks that notice a server that handles them wrongly."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

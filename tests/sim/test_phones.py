@@ -1,7 +1,5 @@
 """The simulated phones keep the timers and habits that their sources show."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 

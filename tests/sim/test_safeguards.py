@@ -1,7 +1,5 @@
 """With any one safeguard disabled, the simulator finds the failure that it prevents."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.sim.main import main

@@ -1,7 +1,5 @@
 """Partners keep their promises in every short sequence of events, and the judge notices if they do not."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """The service metrics of simulation runs, and their comparison with earlier runs."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """With blocks claimed in etcd, no address is leased twice, however long a partition lasts."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.sim.families import draw

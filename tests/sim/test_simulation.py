@@ -1,7 +1,5 @@
 """The simulator's determinism, reports and command line."""
 
-from __future__ import annotations
-
 import io
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Many nodes start one after the other, or a large split heals: few floods, and every claim is known afterwards."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.sim.evaluation.mesh import Mesh, Run

@@ -1,7 +1,5 @@
 """A mesh node's memory follows the devices that are present, and a bounded number of absent ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.sim.evaluation.mesh import Mesh, Run

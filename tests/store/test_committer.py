@@ -1,7 +1,5 @@
 """Group commit on real database files: one that is locked, one on a full disk, one whose writer is killed."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

@@ -1,7 +1,5 @@
 """Damage to the lease history, or to free pages, costs no lease and no more of the history than it must."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -1,7 +1,5 @@
 """What the daemon has confirmed survives a power cut, and other users cannot read its files."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """A store that works on a full disk goes on working after a restart."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """The rules that join rows of the lease history, and the journal that holds new entries back."""
 
-from __future__ import annotations
-
 import math
 import sqlite3
 from contextlib import closing

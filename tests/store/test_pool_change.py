@@ -1,7 +1,5 @@
 """Clients keep their addresses when the pool is reconfigured while the daemon is stopped."""
 
-from __future__ import annotations
-
 import random
 import sqlite3
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A store without a ledger gets one, so that the waits for its lost partners go on."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from dataclasses import replace

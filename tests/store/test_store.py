@@ -1,7 +1,5 @@
 """The lease store across restarts and with corrupt data, and group commit on a failing disk."""
 
-from __future__ import annotations
-
 import select
 import shutil
 import sqlite3

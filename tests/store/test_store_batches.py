@@ -1,7 +1,5 @@
 """Which result of the writer completes which batch, with a writer whose results the test supplies."""
 
-from __future__ import annotations
-
 import contextlib
 import select
 from pathlib import Path

@@ -1,7 +1,5 @@
 """SQLite keeps any value in any column. A lease with a valid value is loaded, and one with another is skipped."""
 
-from __future__ import annotations
-
 import contextlib
 import sqlite3
 

@@ -1,7 +1,5 @@
 """Failover state in the store: round trips, migrations, clock steps and pool changes."""
 
-from __future__ import annotations
-
 import sqlite3
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Durability of the lease store under crashes, disk faults, corruption and clock steps."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sqlite3

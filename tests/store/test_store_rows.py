@@ -1,7 +1,5 @@
 """Round trips of arbitrary records through the lease store, and handling of damaged rows."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sqlite3

@@ -1,7 +1,5 @@
 """A pair or a mesh in virtual time whose machines can be half broken, with devices that retransmit and renew."""
 
-from __future__ import annotations
-
 import heapq
 import math
 import random

@@ -1,7 +1,5 @@
 """The management API on a virtual node, and clients of that node."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from ipaddress import IPv4Address

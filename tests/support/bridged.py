@@ -1,7 +1,5 @@
 """A test node whose API is called from other threads through a RequestQueue."""
 
-from __future__ import annotations
-
 import logging
 import os
 import select

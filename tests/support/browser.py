@@ -1,7 +1,5 @@
 """Chromium, and the steps that a user of the dashboard repeats."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import shutil

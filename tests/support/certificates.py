@@ -1,7 +1,5 @@
 """Self-signed TLS certificates."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path

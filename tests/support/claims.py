@@ -1,7 +1,5 @@
 """Virtual swarms that hear the claims of a classic node."""
 
-from __future__ import annotations
-
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.safeguards import Safeguard

@@ -1,7 +1,5 @@
 """Real DHCPv6 clients. Each puts its address on its link, and one from its delegated prefix on ``down0``."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Virtual nodes with their management traffic and shared configuration."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Canned answers of a daemon, and fixtures that run ddhcpctl against them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A fake control socket with scripted responses."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable
@@ -35,7 +33,7 @@ class Daemon:
                 self.requests.append(data)
                 try:
                     connection.sendall(self.answer(parse_request(data)))
-                except (BrokenPipeError, ConnectionResetError):
+                except BrokenPipeError, ConnectionResetError:
                     continue
 
     def close(self) -> None:

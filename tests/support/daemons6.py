@@ -1,7 +1,5 @@
 """Timers and queries for real DHCPv6 servers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

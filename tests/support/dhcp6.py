@@ -1,7 +1,5 @@
 """Dual-stack servers in virtual time, and DHCPv6 clients that act when the test says so."""
 
-from __future__ import annotations
-
 import ipaddress
 import math
 from dataclasses import replace

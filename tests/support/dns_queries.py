@@ -1,7 +1,5 @@
 """Zones, DNS queries to them, and the memos that carry names between servers."""
 
-from __future__ import annotations
-
 import socket
 from functools import partial
 from ipaddress import ip_address, ip_network

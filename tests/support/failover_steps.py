@@ -1,7 +1,5 @@
 """Steps and observations around a partner's outage on a virtual LAN."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Pool

@@ -6,8 +6,6 @@ Usage: python flooder.py INTERFACE SERVER FIRST COUNT MAC...
 hexadecimal.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import socket

@@ -4,8 +4,6 @@ The judge knows what the devices were told, by whom, and when each server ran or
 a server.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections import defaultdict

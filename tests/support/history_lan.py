@@ -1,7 +1,5 @@
 """A LAN in virtual time whose servers keep a lease history in real stores. Each machine has clocks of its own."""
 
-from __future__ import annotations
-
 import heapq
 import logging
 import math

@@ -1,7 +1,5 @@
 """Private hosts on one bridge, each with its own network, processes, /etc, /run and /var/lib, but no init system."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """Configuration files with IPv6 subnets."""
 
-from __future__ import annotations
-
 from ddhcp.core.policy import Policy
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.settings import Settings, combine, parse

@@ -1,7 +1,5 @@
 """Machines on IPv6 links, in network namespaces."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

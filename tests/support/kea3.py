@@ -1,7 +1,5 @@
 """Kea 3.0 with its command hooks, and the shell of Debian 13's Kea, which `make test-network` unpacks."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

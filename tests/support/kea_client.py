@@ -1,7 +1,5 @@
 """A client of Kea's control API on a served cluster."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

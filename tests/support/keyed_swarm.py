@@ -1,7 +1,5 @@
 """Swarms with and without a key, and the messages of a peer that has none."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

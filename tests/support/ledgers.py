@@ -1,7 +1,5 @@
 """One node's tables, filled directly, for tests of single rules of the holds."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

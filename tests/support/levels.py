@@ -3,8 +3,6 @@
 CONTRIBUTING.md describes the levels. With DDHCP_REPETITIONS=0, as in CI, the repetitions are left out.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from functools import cache

@@ -4,8 +4,6 @@ Usage: python machine.py DIRECTORY PROGRAMS SCRIPT boots one, with copies of wha
 the shell script there. The exit status is the script's, or 125 if systemd cannot run as init here.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
@@ -127,7 +125,7 @@ class Machine:
     def _is_up(self) -> bool:
         try:
             self.run("systemctl", "is-active", "--quiet", "multi-user.target")
-        except (AssertionError, ProcessLookupError):
+        except AssertionError, ProcessLookupError:
             return False
         return True
 
@@ -165,7 +163,7 @@ class Machine:
         children = Path(f"/proc/{self._nspawn.pid}/task/{self._nspawn.pid}/children")
         try:
             return int(children.read_text().split()[0])
-        except (OSError, IndexError):
+        except OSError, IndexError:
             raise ProcessLookupError from None
 
     def _services(self) -> list[str]:

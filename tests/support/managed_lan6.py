@@ -1,7 +1,5 @@
 """A dual-stack pair in virtual time, reached as an operator does: through ddhcpctl and HTTP."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import io

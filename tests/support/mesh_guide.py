@@ -1,7 +1,5 @@
 """The commands and the file of docs/how-to/mesh.md and mesh-layouts.md, for tests that follow these guides."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Run SPIN on the models in model/."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

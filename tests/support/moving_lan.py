@@ -1,7 +1,5 @@
 """A virtual LAN whose servers change their addresses, are cloned, or meet by a route instead of a link."""
 
-from __future__ import annotations
-
 import heapq
 import random
 

@@ -1,7 +1,5 @@
 """Real BIND and Knot servers for tests, in the test process's own network namespace."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Outages after which a server may not know all leases, and what new clients get then."""
 
-from __future__ import annotations
-
 from ddhcp.core import events as e
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.pool import Pool

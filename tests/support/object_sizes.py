@@ -1,7 +1,5 @@
 """Measure the memory of one node among many in a process."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Iterable

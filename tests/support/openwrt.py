@@ -1,7 +1,5 @@
 """Run the scripts of the OpenWrt package, with stubs of OpenWrt's and Gluon's libraries."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Running the daemon under another Python, or with only the modules of OpenWrt's package."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

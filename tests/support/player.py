@@ -1,7 +1,5 @@
 """A visitor of ``network-test play``."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

@@ -4,8 +4,6 @@ A test that starts a missing program is skipped without a mark. If a script star
 ``pytest.mark.needs(PROGRAM)``. With DDHCP_REQUIRE_ALL=1, as in CI, a skip for any reason is a failure.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

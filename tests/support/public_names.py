@@ -1,7 +1,5 @@
 """The public names of this checkout, as lines of ``tests/promises/names.txt``."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 from pathlib import Path

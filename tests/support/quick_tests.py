@@ -3,8 +3,6 @@
 Usage: python -m support.quick_tests JOBS NETNS_JOBS [PYTEST_ARGUMENT...]
 """
 
-from __future__ import annotations
-
 import getpass
 import os
 import subprocess

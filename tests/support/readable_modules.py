@@ -1,7 +1,5 @@
 """Make ddhcp and its libraries readable for a daemon's user, although the checkout may be in root's home."""
 
-from __future__ import annotations
-
 import os
 import sysconfig
 import tempfile

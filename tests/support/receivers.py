@@ -1,7 +1,5 @@
 """Real HTTP and SMTP servers that keep the alerts which they receive."""
 
-from __future__ import annotations
-
 import asyncio
 import email
 import email.policy

@@ -3,8 +3,6 @@
 As root: ``PYTHONPATH=tests unshare --net python -m support.record_release tests/promises/COMMIT``
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import sqlite3

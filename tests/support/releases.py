@@ -1,7 +1,5 @@
 """The table of releases, and their sources from git's history."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

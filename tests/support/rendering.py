@@ -1,7 +1,5 @@
 """The output of a view of ddhcpctl, as plain text."""
 
-from __future__ import annotations
-
 import io
 
 from rich.console import Console

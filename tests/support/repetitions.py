@@ -1,7 +1,5 @@
 """Marks further seeds as repetitions, and as a pytest plugin also the models that are unchanged since a release."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterable
 from functools import cache
@@ -33,6 +31,6 @@ def _is_as_released(path: str) -> bool:
     command = ["git", "show", f"{releases.COMMITS[releases.LATEST]}:{path}"]
     try:
         released = subprocess.run(command, cwd=releases.ROOT, capture_output=True, check=True).stdout
-    except (OSError, subprocess.CalledProcessError):  # a new file, or no history
+    except OSError, subprocess.CalledProcessError:  # a new file, or no history
         return False
     return released == (releases.ROOT / path).read_bytes()

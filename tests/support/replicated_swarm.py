@@ -1,7 +1,5 @@
 """Leases and crashes in a virtual swarm with replicas."""
 
-from __future__ import annotations
-
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c

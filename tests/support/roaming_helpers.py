@@ -1,7 +1,5 @@
 """Client helpers for virtual swarms that wait for replies delayed by lookups and forwarding."""
 
-from __future__ import annotations
-
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c

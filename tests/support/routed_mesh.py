@@ -1,7 +1,5 @@
 """A virtual mesh whose nodes reach each other by routes, and hear only their radio neighbours on the server link."""
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections import Counter

@@ -3,8 +3,6 @@
 Each test and each shared fixture has draws of its own, so it gets the same ones alone as among others.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

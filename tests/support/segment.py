@@ -1,7 +1,5 @@
 """Test one node's DHCP replies in virtual time."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A virtual swarm whose first node has a real HTTP server. Virtual time passes only while a request waits."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Run dhcpd, dnsmasq or Kea in a network namespace, and exchange frames with it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

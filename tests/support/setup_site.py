@@ -1,7 +1,5 @@
 """A switch and clients for hosts that run ``ddhcp init`` and ``ddhcp join``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 from pathlib import Path

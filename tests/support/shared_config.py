@@ -1,7 +1,5 @@
 """A configuration manager for nodes that run without a daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import IPv4Network

@@ -1,7 +1,5 @@
 """Partners with short leases: serving clients, filling the pool, and suspending a node."""
 
-from __future__ import annotations
-
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c

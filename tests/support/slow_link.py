@@ -1,7 +1,5 @@
 """A slow and unreliable server link for the daemons of a virtual LAN."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from ddhcp.core import events as e

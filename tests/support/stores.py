@@ -1,7 +1,5 @@
 """Writing and loading a lease store."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ddhcp.core.effects import StoreEffect

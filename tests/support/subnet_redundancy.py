@@ -1,7 +1,5 @@
 """A pair whose servers compare which subnets they hear."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

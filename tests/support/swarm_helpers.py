@@ -1,7 +1,5 @@
 """A default virtual swarm, and helpers to act as its clients and as an external peer."""
 
-from __future__ import annotations
-
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e

@@ -1,7 +1,5 @@
 """What a power cut leaves of the files that this process writes, if the disk keeps only what fsync(2) promises."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

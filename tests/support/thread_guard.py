@@ -3,8 +3,6 @@
 A thread that a shared fixture starts may run until that fixture ends.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 import time
@@ -42,7 +40,7 @@ def pytest_fixture_post_finalizer(fixturedef: pytest.FixtureDef[object]) -> None
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_teardown() -> Generator[None, None, None]:
+def pytest_runtest_teardown() -> Generator[None]:
     try:
         yield
     finally:

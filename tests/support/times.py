@@ -3,8 +3,6 @@
 A shared fixture counts for the first test that uses it. A child process counts once the test has waited for its end.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Generator

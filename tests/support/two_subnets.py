@@ -1,7 +1,5 @@
 """A shared configuration with two subnets, and the offers under it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.dhcp import Message

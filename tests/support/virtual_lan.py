@@ -1,7 +1,5 @@
 """Servers on one LAN in virtual time, with clients that act when the test says so."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from itertools import count

@@ -1,7 +1,5 @@
 """A virtual swarm with the mesh guide's flags, whose devices renew by themselves, and which records its traffic."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import count
 

@@ -1,7 +1,5 @@
 """A virtual swarm that records what its nodes do, and fails when two clients get one address."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A virtual LAN whose devices answer conflict probes, and on which a test sees the replies of every server."""
 
-from __future__ import annotations
-
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c

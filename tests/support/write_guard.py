@@ -3,8 +3,6 @@
 It sees the test's process only. For the programs that quick tests start, the kernel refuses: see tools/as-user.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

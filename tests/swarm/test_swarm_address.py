@@ -1,7 +1,5 @@
 """Byte order detection for the address in ddhcpd's lease messages."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

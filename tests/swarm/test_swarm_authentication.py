@@ -1,7 +1,5 @@
 """Peer authentication rejects modified, redirected and forged messages."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The peer codec, checked against ddhcpd captures and malformed datagrams."""
 
-from __future__ import annotations
-
 import dataclasses
 import struct
 from collections import Counter

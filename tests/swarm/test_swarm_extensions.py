@@ -1,7 +1,5 @@
 """Extension messages: round trips, truncation and forward compatibility."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Detection of duplicate addresses from client events and lease files."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The demo succeeds with and without root, and reports failed steps."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Idle traffic statistics and predictions."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.testbed.lifecycle import CapturedPacket, classic_per_s, describe, predicted_per_s, summarise

@@ -1,7 +1,5 @@
 """The test network: layout, idempotent setup, crash recovery, removal and rootless use."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """``network-test play`` shows a live mesh on loopback, obeys the commands that it names, and leaves nothing."""
 
-from __future__ import annotations
-
 import errno
 import http.client
 import json

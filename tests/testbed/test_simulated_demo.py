@@ -1,7 +1,5 @@
 """Where the system refuses namespaces, the demo says so and runs in a virtual swarm."""
 
-from __future__ import annotations
-
 import errno
 import re
 from unittest import mock

@@ -1,7 +1,5 @@
 """The soak test's checks, and short runs of it."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

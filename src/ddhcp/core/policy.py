@@ -8,8 +8,6 @@ A *slot* is the number that stands for an IPv6 address or delegated prefix in th
 ``::/64`` *follows* its link: it applies to whichever prefixes that link has at the moment.
 """
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field, fields, replace

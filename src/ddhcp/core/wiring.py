@@ -5,8 +5,6 @@ queues an *internal event* or marks a block for review. ``Node`` calls :meth:`Co
 event to work both off. The package's docstring explains the layers and the recurring words.
 """
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

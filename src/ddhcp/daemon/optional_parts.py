@@ -4,8 +4,6 @@ The ``open_`` methods are called once during the start. The ``configure_`` metho
 settings, and build a part if it has become necessary.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass

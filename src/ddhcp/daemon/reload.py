@@ -4,8 +4,6 @@
 change in the event loop. An invalid file changes nothing.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass

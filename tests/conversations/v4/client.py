@@ -1,7 +1,5 @@
 """A device that speaks DHCP with its oddities, directly or through a relay agent."""
 
-from __future__ import annotations
-
 from conversations.v4.script import Device
 from conversations.v4.servers import EVERYBODY, Packet
 from conversations.v4.site import INTERFACES, RELAYED, ROUTER, address

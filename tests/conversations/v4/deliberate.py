@@ -1,7 +1,5 @@
 """Where ddhcp differs from dnsmasq, Kea and ISC dhcpd on purpose."""
 
-from __future__ import annotations
-
 from conversations.comparison import Deliberate, Difference
 
 _SHORT_LEASE = (120).to_bytes(4)

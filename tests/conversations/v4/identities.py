@@ -1,7 +1,5 @@
 """A conversation in which each kind of identity changes in each way while its lease runs, and changes back."""
 
-from __future__ import annotations
-
 from itertools import product
 from random import Random
 

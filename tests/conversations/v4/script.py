@@ -3,8 +3,6 @@
 A script names no dynamic address, so every server can play it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from random import Random
 

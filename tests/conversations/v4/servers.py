@@ -1,7 +1,5 @@
 """The servers of a conversation behind one interface: the real ones in a namespace, ddhcp in virtual time."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """One site's configuration, and its spelling for each server."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address

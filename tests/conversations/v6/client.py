@@ -1,7 +1,5 @@
 """A DHCPv6 client of a conversation: what it holds, and how it and its relay agents spell their messages."""
 
-from __future__ import annotations
-
 from conversations.v6.script import Device
 from conversations.v6.site import LOCAL, ROUTER, Lease, address
 from ddhcp.dhcp6 import Ia, IaLease, Message, Relay

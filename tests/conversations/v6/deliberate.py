@@ -1,7 +1,5 @@
 """Where ddhcp differs from Kea's DHCPv6 server on purpose."""
 
-from __future__ import annotations
-
 from conversations.comparison import Deliberate, Difference
 from ddhcp.core.clients.dhcp6.retries import RETRIES_PER_T1, UNSERVED_RETRY_S, WITHDRAWN_RETRY_S
 

@@ -4,8 +4,6 @@ A client that is left without a lease starts over, as a real one does. So server
 mostly in the same state again after it, and the rest of the conversation can still be compared.
 """
 
-from __future__ import annotations
-
 import copy
 from random import Random
 

@@ -1,7 +1,5 @@
 """Draw a DHCPv6 conversation from a seed. A script names no dynamic address, so every server can play it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from random import Random
 

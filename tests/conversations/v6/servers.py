@@ -1,7 +1,5 @@
 """The servers of a DHCPv6 conversation behind one interface: Kea in a namespace, ddhcp in virtual time."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

@@ -3,8 +3,6 @@
 Link N is 2001:db8:N::/64, and delegates from 2001:db8:N000::/36. Link 1 is the servers' own.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address

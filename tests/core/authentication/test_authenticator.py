@@ -1,7 +1,5 @@
 """Each rule of peer authentication, between two authenticators whose datagrams the test delivers."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core.state.peer_authentication import NO_NONCE, Authenticator

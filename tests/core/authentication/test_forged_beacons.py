@@ -1,7 +1,5 @@
 """Beacons are not authenticated, so they count only while the server link is down."""
 
-from __future__ import annotations
-
 from support.virtual_lan import FIRST_SERVER, LEASE_S, VirtualLan
 
 

@@ -1,7 +1,5 @@
 """Peer authentication with the swarm key: strict and mixed mode, key rotation and the replay window."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Replay protection: an authenticated message is valid for a few seconds only, even if the receiver missed it."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A machine that is reverted to a snapshot with memory is heard again at once, and recordings of it are not."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """A slow router rejoins a mesh with a key. Few nodes stand for 300: reading a datagram of each takes as long."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.sim.evaluation.mesh import Mesh, Run

@@ -1,7 +1,5 @@
 """Verify the table in docs/how-to/security.md: each attack without the swarm key, in each authentication mode."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Mixed mode: unauthenticated messages cannot change the blocks and leases of authenticated nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import get_args

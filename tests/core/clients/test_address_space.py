@@ -1,7 +1,5 @@
 """Unrelated subnets of any size: on one node, in a swarm, across reloads and failures."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Claiming and probing run ahead of a burst of new clients with default settings, and only then."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

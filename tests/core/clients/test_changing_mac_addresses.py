@@ -1,7 +1,5 @@
 """A phone changes its private MAC address, and its reservation knows it by the name that it sends."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

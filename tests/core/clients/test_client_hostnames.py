@@ -1,7 +1,5 @@
 """The host name stored with a lease, from option 12 or 81."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core.effects import SaveLease

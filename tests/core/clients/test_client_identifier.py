@@ -1,7 +1,5 @@
 """The client identifier (option 61) as binding key, and its echo. Brackets name Kea's equivalent tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core.policy import Policy

@@ -1,7 +1,5 @@
 """On a LAN, a device that is away for longer than its lease finds its address again, though visitors have come."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Who counts as the client of a lease, when hardware address or client identifier change."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import events as e

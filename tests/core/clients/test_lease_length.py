@@ -1,7 +1,5 @@
 """An offer and its ACK have the same length, and ``explain`` says which limit has decided it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.console.durations import duration

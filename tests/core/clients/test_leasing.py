@@ -1,7 +1,5 @@
 """Basic DHCP exchanges with a swarm node, and their relation to claims and the store."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

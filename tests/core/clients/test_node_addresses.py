@@ -1,7 +1,5 @@
 """No node leases an address that a node has on any interface."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

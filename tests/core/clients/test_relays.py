@@ -1,7 +1,5 @@
 """Relay agents, option 82 and the server identifier."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

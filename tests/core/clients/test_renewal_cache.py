@@ -1,7 +1,5 @@
 """The cache of repeated renewals changes no reply."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """The source and destination of replies (RFC 2131 4.1)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A node that has yet to get a new reservation forwards requests for its address."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """In a mesh, a device that returns gets an answer at once, and its former address while the pool has room."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

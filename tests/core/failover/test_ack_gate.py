@@ -1,7 +1,5 @@
 """A client gets more than the lead time only if a replica has stored its present binding."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import events as e

@@ -1,7 +1,5 @@
 """States of a block's authority whose absence clients would notice in just one sequence."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Two replica sets for one block: a mesh node claims it while the former set is suspended."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

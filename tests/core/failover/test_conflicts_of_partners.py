@@ -1,7 +1,5 @@
 """A server that lacks its partner's leases finds their clients by probing."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import effects as f

@@ -1,7 +1,5 @@
 """What servers with different configurations, or with different news of a client, owe that client."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

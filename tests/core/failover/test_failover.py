@@ -1,7 +1,5 @@
 """Outages of servers on one LAN, judged by what the clients are told."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Pool

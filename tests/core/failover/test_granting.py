@@ -1,7 +1,5 @@
 """What a grant writes, and when the replicas learn of it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A stopping node hands its leases over to peers, even with replication disabled."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """A server keeps its identity when its addresses change, a clone gets its own, and partners meet over a route."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Pool

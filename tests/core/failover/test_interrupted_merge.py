@@ -1,7 +1,5 @@
 """A partition begins while a stale replica set merges with the set of the block's new owner."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """An expired lease is reclaimed promptly, unless a replica may have renewed it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """After a power cut that outlasts the leases, a pair's first server serves known devices while it awaits the other."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A mesh whose nodes reboot, die, split off, or are misconfigured."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The packets that a mesh saves: ends and renewals share them, and claims carry the counts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

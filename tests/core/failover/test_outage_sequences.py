@@ -1,7 +1,5 @@
 """Random sequences of outages with long leases: clients keep their addresses, and none is lost to the pool."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

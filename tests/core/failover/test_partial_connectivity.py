@@ -1,7 +1,5 @@
 """Servers whose links fail one by one, in either direction."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

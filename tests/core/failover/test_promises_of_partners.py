@@ -1,7 +1,5 @@
 """The three promises of failover.md, in sequences that real pairs have met."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import events as e

@@ -1,7 +1,5 @@
 """The sequels of an outage: no wait outlives its reason, and no server takes silence for knowledge."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A RELEASE that a replica missed holds until the client gets the address again, and no longer."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Replicas renew the leases of an unreachable owner, and the owner does not reallocate those addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import NodeConfig

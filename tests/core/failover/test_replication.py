@@ -1,7 +1,5 @@
 """Lease replication in a mesh: who stores what, and how records travel."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

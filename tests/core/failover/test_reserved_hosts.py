@@ -1,7 +1,5 @@
 """Reservations while partners fail, start or lose each other."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

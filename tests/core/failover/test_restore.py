@@ -1,7 +1,5 @@
 """Restoring leases from the store at startup."""
 
-from __future__ import annotations
-
 import random
 
 import hypothesis.strategies as st

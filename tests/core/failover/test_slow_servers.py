@@ -1,7 +1,5 @@
 """Devices are served beside a server that is only half broken."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from itertools import cycle

@@ -1,7 +1,5 @@
 """A pair is split, and a third server stores its leases without serving its clients."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ddhcp.core import Pool

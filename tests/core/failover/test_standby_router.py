@@ -1,7 +1,5 @@
 """Two routers share a VLAN's only address, so the standby serves that subnet only after a failure."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import events as e

@@ -1,7 +1,5 @@
 """Suspend and resume, as of a virtual machine: a node's monotonic clock stops while its claims expire on its peers."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A server that has forgotten holds back, and no wait is longer than the leases of its addresses."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

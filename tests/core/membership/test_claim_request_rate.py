@@ -1,7 +1,5 @@
 """Requests for all claims do not multiply with the size of the swarm."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import NodeConfig, Pool

@@ -1,7 +1,5 @@
 """Claim sync: a joining node learns all claims within seconds, and traffic grows linearly with the swarm."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import NodeConfig, Pool

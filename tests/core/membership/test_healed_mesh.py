@@ -1,7 +1,5 @@
 """Both islands of a split mesh own the blocks that they share. The heal leaves each block one owner."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Faults that only large meshes show: late HELLOs, and traffic that grows with the square of their size."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Which peers are failover partners, and which are nodes of a mesh."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

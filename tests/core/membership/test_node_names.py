@@ -1,7 +1,5 @@
 """Node names and peer states in status views and logs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ddhcp.core import NodeConfig, Pool

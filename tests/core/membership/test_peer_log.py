@@ -1,7 +1,5 @@
 """The peer-up and peer-down log events."""
 
-from __future__ import annotations
-
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e

@@ -1,7 +1,5 @@
 """The peer table, hash ring membership, and identification of peers by HELLO."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """Peers' claims are persisted, so a restarted node respects them even during a partition."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Nodes without blocks send heartbeats and are persisted by peers, as they may claim blocks during a partition."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from dataclasses import replace

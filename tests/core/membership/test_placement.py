@@ -1,7 +1,5 @@
 """Placement divides the pool's blocks into shares; each node claims from its own share first."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Servers that lease from one range without being partners say so, with the cause, for as long as it lasts."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """One node among many that start: when it replies by multicast, when it skips a request, and what a request costs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

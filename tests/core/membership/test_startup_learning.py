@@ -1,7 +1,5 @@
 """A starting node does not take silence for an empty network, and survives the loss of any message."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Arbiters: selection of the two nodes that arbitrate a block, and their consent to claims."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

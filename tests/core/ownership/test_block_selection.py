@@ -1,7 +1,5 @@
 """Block selection: a node claims from its own share first, then blocks whose arbiters are reachable."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

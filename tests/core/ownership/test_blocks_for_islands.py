@@ -1,7 +1,5 @@
 """In a tight pool, a mesh claims some blocks last, so that an island finds blocks that nobody uses."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The fast path for repeated, identical claim announcements."""
 
-from __future__ import annotations
-
 from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e

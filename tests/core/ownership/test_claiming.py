@@ -1,7 +1,5 @@
 """Learning, inquiries, disputes, and the refresh and expiry of claims."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Fencing: after send failures, link loss or a pause, a node grants only leases that its announced claims cover."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 

@@ -3,8 +3,6 @@
 ``tests/sim/test_move.py`` has the devices' side.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A mesh node that starts on an island learns from its neighbour which blocks the missing nodes had."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Orphaned blocks, whose owner fell silent: quarantine, adoption by one survivor, and eventual release."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Partitions and one-way links under load cause neither duplicate claims nor duplicate addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Node, NodeConfig, Pool

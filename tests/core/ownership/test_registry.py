@@ -1,7 +1,5 @@
 """Claims in the etcd registry: a node owns only registered blocks, and its leases end before the entries expire."""
 
-from __future__ import annotations
-
 import random
 
 from ddhcp.core import Node, NodeConfig

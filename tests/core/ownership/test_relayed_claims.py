@@ -1,7 +1,5 @@
 """Relayed claims (HEARSAY): peers report a silent owner's blocks to nodes that missed its announcements."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

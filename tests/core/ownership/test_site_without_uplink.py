@@ -1,7 +1,5 @@
 """With the file of the guide to sites, a site serves its devices for more than a day without etcd and other sites."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

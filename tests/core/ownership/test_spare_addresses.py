@@ -1,7 +1,5 @@
 """Blocks are claimed ahead of demand at a limited rate, and released when no longer needed."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

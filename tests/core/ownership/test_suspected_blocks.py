@@ -1,7 +1,5 @@
 """Blocks that an unheard node may be leasing: they go last, outlast a restart, keep absent devices, and end."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

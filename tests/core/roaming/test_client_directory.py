@@ -1,7 +1,5 @@
 """The client directory: two nodes per client, its registrars, record its address so that any node can find it."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

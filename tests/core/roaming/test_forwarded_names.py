@@ -1,7 +1,5 @@
 """A device has its name, whichever node grants its lease."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

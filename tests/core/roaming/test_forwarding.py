@@ -1,7 +1,5 @@
 """Forwarding of client requests to the block owner, including classic and stopping owners."""
 
-from __future__ import annotations
-
 import logging
 import random
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Lending: a node without free addresses borrows one from a peer for each waiting client."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ddhcp.core import NodeConfig, Pool

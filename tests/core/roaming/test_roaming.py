@@ -1,7 +1,5 @@
 """Roaming: a client keeps its address at other nodes, even if the owner is unreachable."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

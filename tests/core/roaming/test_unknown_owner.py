@@ -1,7 +1,5 @@
 """A device brings an address from a block that was claimed beyond a split, which has just healed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The block state machine, the block table and the set of free blocks."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The consistent hash ring of nodes."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from hypothesis import given

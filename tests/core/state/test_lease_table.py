@@ -1,7 +1,5 @@
 """Stateful property test of the lease table against a simple model."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import hypothesis.strategies as st

@@ -1,7 +1,5 @@
 """Token bucket rate limits and the per-client decision history."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

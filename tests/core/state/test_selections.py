@@ -1,7 +1,5 @@
 """What the rules remember of each client's selection of a server."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core.clients.admission.last_offers import LastOffers

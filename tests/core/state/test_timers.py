@@ -1,7 +1,5 @@
 """The keyed timer queue."""
 
-from __future__ import annotations
-
 import math
 import tracemalloc
 

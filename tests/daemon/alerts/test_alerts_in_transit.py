@@ -1,7 +1,5 @@
 """An alert is neither lost nor exposed on its way to a destination."""
 
-from __future__ import annotations
-
 import ssl
 from contextlib import closing
 from dataclasses import replace

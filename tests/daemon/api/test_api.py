@@ -1,7 +1,5 @@
 """The management API's queries and commands, on nodes of a virtual swarm."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import random

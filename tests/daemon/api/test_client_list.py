@@ -1,7 +1,5 @@
 """Any node lists the clients of all nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core.effects import HeardMemo

@@ -1,7 +1,5 @@
 """Merging, removing and editing the shared configuration, and what the operator is told before clients suffer."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """An edit that cannot take effect yet says so, and its advice gives the device its address at the printed time."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import shlex

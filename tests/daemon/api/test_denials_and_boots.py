@@ -1,7 +1,5 @@
 """Lists, ``explain`` and the dashboard's API say of a device what the rules that serve it decide."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """An edit that destroys data or service is refused, or its review says so."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

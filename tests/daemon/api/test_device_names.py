@@ -1,7 +1,5 @@
 """Devices keep their names without a lease: denied, reserved or unserved."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.daemon.api.arguments import RequestError

@@ -1,7 +1,5 @@
 """What an operator sees of DHCPv6 and can do to it, and that programs written for IPv4 meet none of it."""
 
-from __future__ import annotations
-
 import contextlib
 import csv
 import json

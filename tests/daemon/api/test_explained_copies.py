@@ -1,7 +1,5 @@
 """``explain`` tells a server's own lease from its copy of a partner's."""
 
-from __future__ import annotations
-
 from support.api_host import Host
 from support.virtual_lan import VirtualLan
 

@@ -1,7 +1,5 @@
 """The shared configuration as forms: fields from the schema, and entries read and changed as text."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.daemon.api.arguments import RequestError

@@ -1,7 +1,5 @@
 """Looking up one client among many, and waiting for a large change."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

@@ -1,7 +1,5 @@
 """The command ``latest-leases``, from which the Overview shows each server's devices and their failover."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.daemon.api import latest_leases

@@ -1,7 +1,5 @@
 """Both APIs and ddhcpctl find a device by each kind of identity, and act on no other device."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -1,7 +1,5 @@
 """The ended leases of departed guests push no present device out of a list."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from ipaddress import IPv6Address

@@ -1,7 +1,5 @@
 """What both servers of a dual-stack pair say while their LAN moves to another network."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 

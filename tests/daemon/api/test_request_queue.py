@@ -1,7 +1,5 @@
 """Management requests wait in a bounded queue, and leave the event loop to the packets."""
 
-from __future__ import annotations
-
 import select
 import time
 

@@ -1,7 +1,5 @@
 """``ddhcpctl reserve`` with IPv6 addresses, prefixes and DUIDs, judged by what clients get."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

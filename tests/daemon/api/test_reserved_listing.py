@@ -1,7 +1,5 @@
 """A reserved address outside the ranges is leased before its block is claimed, and listed from then on."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

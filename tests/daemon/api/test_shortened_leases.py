@@ -1,7 +1,5 @@
 """After the lease time is lowered, every server gives the lease's end, although it holds the address for longer."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What ``explain``, the lists and the tiles say about a device is what that device gets."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Commands, forms, files and Kea's API treat an edit alike, and take back what they show."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import tomllib

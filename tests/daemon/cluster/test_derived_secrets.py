@@ -1,7 +1,5 @@
 """What follows from the swarm key depends on its secret, and tokens stay out of the process list."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from dataclasses import replace

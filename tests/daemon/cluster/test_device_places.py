@@ -1,7 +1,5 @@
 """In a mesh, lists, counts and explanations name the node at which a device last renewed its lease, or no node."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """After a reboot, a node has its peers' options before its first ACK; alone, it still serves."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Node

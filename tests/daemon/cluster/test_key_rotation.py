@@ -1,7 +1,5 @@
 """The steps of a key rotation between three daemons, with lost messages and failing disks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

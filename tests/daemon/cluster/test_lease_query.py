@@ -1,7 +1,5 @@
 """The lease query to all nodes: rate limit, paging, invalid replies and unreachable nodes."""
 
-from __future__ import annotations
-
 import math
 import random
 

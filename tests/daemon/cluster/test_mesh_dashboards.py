@@ -1,7 +1,5 @@
 """A watched mesh node learns where other nodes have their dashboards."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster import NAMES, Cluster, pass_time

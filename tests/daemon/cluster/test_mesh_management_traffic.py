@@ -1,7 +1,5 @@
 """What the daemons' management messages cost a mesh when nodes start, reboot and die."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from types import SimpleNamespace

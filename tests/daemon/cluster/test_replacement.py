@@ -1,7 +1,5 @@
 """A server that joins while a member of the pair is off; in virtual time."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import re

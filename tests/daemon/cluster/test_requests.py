@@ -1,7 +1,5 @@
 """Requests between daemons: pacing, retransmission, and acting only once."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

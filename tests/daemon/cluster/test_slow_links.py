@@ -1,7 +1,5 @@
 """Every management exchange succeeds on a link with a second's delay each way, loss and duplicates."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from ipaddress import IPv4Address

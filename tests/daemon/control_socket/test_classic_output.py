@@ -1,7 +1,5 @@
 """Control socket responses, compared byte for byte with captures from ddhcpd."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

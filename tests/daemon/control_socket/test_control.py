@@ -1,7 +1,5 @@
 """The control socket: permissions, and slow, idle and disconnecting clients."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import selectors

@@ -1,7 +1,5 @@
 """The control socket with malformed, oversized and slow requests, and with exceptions in the handler."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import resource

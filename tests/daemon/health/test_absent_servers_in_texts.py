@@ -1,7 +1,5 @@
 """What ``explain``, ``leases`` and the status say about the addresses of a server that is away or unknown."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Every view gives one count of free addresses, and that many new devices then get one."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The status and ``check`` on a pair whose servers may route for their clients."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv6Address
 

@@ -1,7 +1,5 @@
 """After an edit of the lease times and the loss of a server, clients get addresses when the survivor says so."""
 
-from __future__ import annotations
-
 import contextlib
 from itertools import count
 

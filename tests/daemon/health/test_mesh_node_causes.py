@@ -1,7 +1,5 @@
 """What a mesh node says about its own devices: what a stop costs them, and who else answers them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

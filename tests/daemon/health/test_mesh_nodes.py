@@ -1,7 +1,5 @@
 """What an operator sees of a mesh: how many nodes are heard, which are missing, and the table of nodes."""
 
-from __future__ import annotations
-
 import json
 import logging
 import math

@@ -1,7 +1,5 @@
 """The parts of the verdict agree with each other, and with what ``check`` has found."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

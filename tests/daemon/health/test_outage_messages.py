@@ -1,7 +1,5 @@
 """What the operator reads while a partner is away."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A server before version 0.14 is treated as 0.14, and one finding says to upgrade it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What an operator of a pair reads first, and the replies behind it."""
 
-from __future__ import annotations
-
 import re
 
 import jsonschema_rs

@@ -1,7 +1,5 @@
 """A server that cannot write to its disk blames only the disk, although its partner then seems unreachable."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

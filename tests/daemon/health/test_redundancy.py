@@ -1,7 +1,5 @@
 """Failover state in status and metrics, and the peer-down command."""
 
-from __future__ import annotations
-
 import re
 from argparse import Namespace
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The status, the metrics and the options report what clients get."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from types import SimpleNamespace

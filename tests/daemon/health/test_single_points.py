@@ -1,7 +1,5 @@
 """``check`` names the services that end with one partner, and none that run on a third machine."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """Each subnet's redundancy follows from the messages that reach its servers; on a pair in virtual time."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import zlib

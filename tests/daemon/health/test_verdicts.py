@@ -1,7 +1,5 @@
 """After random failures, every surface says what a known and a new device then get."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """After random failures, the first sentence holds with etcd, in two locations, in a mesh, and in a large subnet."""
 
-from __future__ import annotations
-
 import heapq
 import os
 import random

@@ -1,7 +1,5 @@
 """A server that has seen a lease run out knows that the device had the address until then."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

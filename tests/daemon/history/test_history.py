@@ -1,7 +1,5 @@
 """The lease history: recording, retention, and queries across nodes."""
 
-from __future__ import annotations
-
 import math
 import sqlite3
 import time

@@ -1,7 +1,5 @@
 """The history shows what was granted, through restarts, outages and unset clocks, and at little cost in writes."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 
 import pytest

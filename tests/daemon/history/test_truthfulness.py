@@ -1,7 +1,5 @@
 """Random days of a LAN, during and after which each server's history must match what the devices were told."""
 
-from __future__ import annotations
-
 import heapq
 import math
 import random

@@ -1,7 +1,5 @@
 """The hook queue: priorities, deduplication and overflow."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

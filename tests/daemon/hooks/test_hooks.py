@@ -1,7 +1,5 @@
 """Hooks as real processes: arguments, concurrency limit, timeout and reaping."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import json

@@ -1,7 +1,5 @@
 """Limits of hook processes, and escaping, rate limit and rotation of the log file."""
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -1,7 +1,5 @@
 """Who may read and change what, over HTTP and from the server link."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import json

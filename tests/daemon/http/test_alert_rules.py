@@ -1,7 +1,5 @@
 """The shipped Prometheus alert rules, evaluated by promtool on the metrics of a failover pair in virtual time."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """docs/reference/api.md lists exactly the API's paths, methods and commands."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Devices over HTTP: the leases of both families, reservations and denials of one client make one row."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The HTTP server over real sockets, with valid and invalid requests."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import gc

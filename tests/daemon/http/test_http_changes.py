@@ -1,7 +1,5 @@
 """What every change over HTTP has: a dry run, a receipt for ignored fields, and an author."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 import pytest

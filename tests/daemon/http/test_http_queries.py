@@ -1,7 +1,5 @@
 """Paging, filtering and caching of long client lists."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Listen addresses, token files and certificates are read, or refused with a reason."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

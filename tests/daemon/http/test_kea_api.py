@@ -1,7 +1,5 @@
 """Kea's control API on one node of a virtual swarm."""
 
-from __future__ import annotations
-
 import time
 from ipaddress import IPv4Address
 

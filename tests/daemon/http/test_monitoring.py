@@ -1,7 +1,5 @@
 """The Prometheus rules, Grafana dashboard and docs/reference/metrics.md are valid and match the exported metrics."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -1,7 +1,5 @@
 """The dashboard opens under the server's own names, and under no other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

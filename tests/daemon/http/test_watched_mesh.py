@@ -1,7 +1,5 @@
 """An open dashboard costs a mesh traffic for its present devices, and a search still finds the absent ones."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Encoding of ARP probes and parsing of ARP frames, checked against scapy."""
 
-from __future__ import annotations
-
 import pytest
 from scapy.layers.l2 import ARP, Ether
 

@@ -1,7 +1,5 @@
 """Batches of datagrams over real sockets."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

@@ -1,7 +1,5 @@
 """What the daemon does with DHCPv6 messages before the node decodes them."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

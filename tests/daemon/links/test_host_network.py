@@ -1,7 +1,5 @@
 """Detection of the host's gateway, DNS servers and forwarding state, for default DHCP options."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import subprocess

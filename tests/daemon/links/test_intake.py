@@ -1,7 +1,5 @@
 """Who has its turn when more messages come than can be answered."""
 
-from __future__ import annotations
-
 from ddhcp.core.events import DhcpReceived
 from ddhcp.daemon.links.receive_queue import AT_ONCE, FLOOD_BATCH, KNOWN_AT_ONCE, MAX_WAITING, SHARE, ReceiveQueue
 

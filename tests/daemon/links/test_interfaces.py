@@ -1,7 +1,5 @@
 """Querying and monitoring network interfaces over netlink."""
 
-from __future__ import annotations
-
 import gc
 import ipaddress
 import os

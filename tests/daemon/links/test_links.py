@@ -1,7 +1,5 @@
 """The links to peers of a node without a server interface, and the resolution of their names."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import selectors

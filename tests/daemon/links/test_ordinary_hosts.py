@@ -1,7 +1,5 @@
 """Interfaces as ordinary hosts have them: with a link-local address, with an alternative name, or inside a bridge."""
 
-from __future__ import annotations
-
 import contextlib
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which replies to conflict probes count."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """The reverse path check of relay addresses against the kernel's routes."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from ipaddress import IPv4Address

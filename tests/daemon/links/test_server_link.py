@@ -1,7 +1,5 @@
 """Receive timestamps on the sockets for peer traffic."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import time

@@ -1,7 +1,5 @@
 """The queries that ``ddhcpctl check`` sends to the clients' DNS servers."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Interface
 from unittest import mock
 

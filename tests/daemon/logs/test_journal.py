@@ -1,7 +1,5 @@
 """Logging to the systemd journal: structured fields and escaping."""
 
-from __future__ import annotations
-
 import logging
 import os
 import socket

@@ -1,7 +1,5 @@
 """Log formatting, escaping of untrusted values, and rate limiting."""
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -1,7 +1,5 @@
 """Dynamic DNS without a network: DHCID, keys, settings, option 81 and the reconciler."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

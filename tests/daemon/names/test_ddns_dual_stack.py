@@ -1,7 +1,5 @@
 """A name with an IPv4 and an IPv6 address keeps a DHCID until its last address goes (RFC 4703 5.5)."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import dns.update

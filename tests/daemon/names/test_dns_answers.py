@@ -1,7 +1,5 @@
 """DNS answers: the zones, the responses, and the server's sockets and limits."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The wire format of DNS answers, judged by dnspython, and batches of datagrams."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

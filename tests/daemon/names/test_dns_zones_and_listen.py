@@ -1,7 +1,5 @@
 """The DNS listen address, and the reverse zones of subnets."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, ip_interface
 
 import pytest

@@ -1,7 +1,5 @@
 """In a mesh, names are fetched when they change, and lost messages only delay them."""
 
-from __future__ import annotations
-
 import math
 import random
 from dataclasses import replace

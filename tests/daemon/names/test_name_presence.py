@@ -1,7 +1,5 @@
 """A contested host name stays with a holder that answers, and leaves one that does not."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import ip_address
 

@@ -1,7 +1,5 @@
 """Host name assignment, its exchange between nodes, and the hosts file."""
 
-from __future__ import annotations
-
 import math
 import os
 import random

@@ -1,7 +1,5 @@
 """Host names of DHCPv6 clients: beside those of DHCPv4, between nodes, in files and in DNS answers."""
 
-from __future__ import annotations
-
 import socket
 import sqlite3
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The files and peer messages about host names, as release 0.3 wrote them."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

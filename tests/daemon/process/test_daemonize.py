@@ -1,7 +1,5 @@
 """The pid file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

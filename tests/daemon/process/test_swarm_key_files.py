@@ -1,7 +1,5 @@
 """Swarm key files: parsing, choice of the signing key, and error messages."""
 
-from __future__ import annotations
-
 import os
 from ipaddress import IPv4Network
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The registry client against a real etcd that requires TLS and a password."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

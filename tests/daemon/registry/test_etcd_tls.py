@@ -1,7 +1,5 @@
 """The registry client trusts the CAs that etcdctl trusts, under every Python, and no others."""
 
-from __future__ import annotations
-
 import ssl
 import subprocess
 import threading

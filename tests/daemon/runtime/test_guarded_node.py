@@ -1,7 +1,5 @@
 """The cost of exceptions in the core is bounded, and the operator's commands survive a rebuild."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

@@ -1,7 +1,5 @@
 """The boot-clock timer, on the kernel's own clock."""
 
-from __future__ import annotations
-
 import select
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The change log of the shared configuration, restoring versions and backups, and records that must not freeze it."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

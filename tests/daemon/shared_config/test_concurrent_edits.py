@@ -1,7 +1,5 @@
 """No edit is lost unseen: the version names the whole content, and edits of different fields both hold."""
 
-from __future__ import annotations
-
 import json
 import random
 import tomllib

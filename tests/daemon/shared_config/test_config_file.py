@@ -1,7 +1,5 @@
 """The shared configuration's file after crashes, failed writes and a return to an earlier version."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

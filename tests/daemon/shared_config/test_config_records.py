@@ -1,7 +1,5 @@
 """The replicated map converges in any order of delivery, detects concurrent edits, and has limits."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import zlib

@@ -1,7 +1,5 @@
 """An export of reservations comes back whole, also after a spreadsheet program has saved it."""
 
-from __future__ import annotations
-
 import contextlib
 import csv
 import io

@@ -1,7 +1,5 @@
 """A host's label, boot settings, options and classes, and its reservation in each subnet."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

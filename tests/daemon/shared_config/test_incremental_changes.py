@@ -1,7 +1,5 @@
 """A change of reservations costs in proportion to its size, and has the result of a full rebuild."""
 
-from __future__ import annotations
-
 import json
 import random
 import sys

@@ -1,7 +1,5 @@
 """Labels of devices without a reservation are in backups and in the change log, like any other setting."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.settings import parse, render

@@ -1,7 +1,5 @@
 """After a LAN's move, the reservations in the old network can be labelled and corrected, and a slip loses none."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.daemon.api.arguments import RequestError

@@ -1,7 +1,5 @@
 """The shared configuration in a virtual swarm: validation, precedence, partitions, loss and storage."""
 
-from __future__ import annotations
-
 import random
 import re
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """IPv6 in the shared configuration, and what nodes of version 0.3 see of it."""
 
-from __future__ import annotations
-
 import json
 import zlib
 

@@ -1,7 +1,5 @@
 """The shared configuration stays compatible with earlier releases."""
 
-from __future__ import annotations
-
 import json
 import operator
 import shutil

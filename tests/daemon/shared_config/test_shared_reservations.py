@@ -1,7 +1,5 @@
 """A reservation made on one node reaches all nodes, also after a partition."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 Importing the daemon takes ten seconds there, so it is done once, and each node is a fork.
 """
 
-from __future__ import annotations
-
 import ctypes
 import importlib
 import json
@@ -121,7 +119,7 @@ def query(path: str, command: str) -> object:
     """Return a daemon's answer to a management command, None if there is none."""
     try:
         return json.loads(b"".join(ask(Path(path), Request(Command.JSON, arguments={"command": command}))))
-    except (CtlError, ValueError):  # not started yet, or it gave up on a request that was slow to arrive
+    except CtlError, ValueError:  # not started yet, or it gave up on a request that was slow to arrive
         return None
 
 

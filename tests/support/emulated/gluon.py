@@ -1,7 +1,5 @@
 """A router with the wiring, the bridge filters and the firewall zones of Gluon 2025.1 on batman-adv."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

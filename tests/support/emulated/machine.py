@@ -1,7 +1,5 @@
 """Control the emulated machine from outside: its hosts (network namespaces), daemons and DHCP clients."""
 
-from __future__ import annotations
-
 import compileall
 import json
 import math
@@ -11,7 +9,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from ddhcp.testbed import kernel
 from ddhcp.testbed.network import TestbedError
@@ -31,8 +29,6 @@ deconfig) ip -4 address flush dev eth0 ;;
 esac
 echo "$1 $ip" >>"${0%/*}/events"
 """
-
-T = TypeVar("T")
 
 
 class Machine:
@@ -68,7 +64,7 @@ class Machine:
         """Let time pass in the machine, and return its clock."""
         return float(self.call("sleep", seconds))
 
-    def eventually(self, condition: Callable[[], T], what: str) -> T:
+    def eventually[T](self, condition: Callable[[], T], what: str) -> T:
         """Wait for a condition in the machine, and return its first true result. Raises :class:`TimeoutError`."""
         give_up_at = math.inf
         while not (answer := condition()):
@@ -121,7 +117,7 @@ class Host:
         """Run a shell script on the host, and return its output. Raises :class:`TestbedError` if it fails."""
         return self.machine.run(script, self.name)
 
-    def eventually(self, condition: Callable[[], T], what: str) -> T:
+    def eventually[T](self, condition: Callable[[], T], what: str) -> T:
         """Wait for a condition about this host, and return its first true result. Raises :class:`TimeoutError`."""
         return self.machine.eventually(condition, f"{what} at {self.name}")
 

@@ -1,7 +1,5 @@
 """A batman-adv mesh in the emulated machine. Each router has one radio, which only its neighbours hear."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from .machine import Host, Machine

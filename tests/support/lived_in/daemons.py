@@ -1,7 +1,5 @@
 """The lived-in network on real daemons, set up by ``ddhcp init`` and ``ddhcp join``. Needs the fixture ``isolated``."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import select

@@ -1,7 +1,5 @@
 """The shared configuration and the devices of the lived-in network."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 WEEK_S, GUEST_S, INFINITE_S = 7 * 86400, 600, 0xFFFFFFFF

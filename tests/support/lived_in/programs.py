@@ -1,7 +1,5 @@
 """Real DHCP clients, each on a host of the lived-in network."""
 
-from __future__ import annotations
-
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import TIMEOUT_S, Switch
 

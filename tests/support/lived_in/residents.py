@@ -1,7 +1,5 @@
 """Scripted DHCPv4 devices, which act when a test says so. They answer no probe, so no probe hides a duplicate."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address
 from itertools import count

@@ -1,7 +1,5 @@
 """The lived-in network in virtual time, with ddhcpctl and HTTP. Import the fixture ``lived_in`` to use it."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Give a machine what ``apt install`` would, without a network."""
 
-from __future__ import annotations
-
 from support.machine import ROOT, Machine, run
 
 UNPACKED = (ROOT / "build" / "programs").resolve()

@@ -1,7 +1,5 @@
 """Chapters about the homes in which nodes stand: their routers, their private hosts and their lines."""
 
-from __future__ import annotations
-
 import json
 import socket
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """A node that systemd boots on this host's kernel, which may lack batman-adv."""
 
-from __future__ import annotations
-
 import shutil
 import sysconfig
 

@@ -4,8 +4,6 @@ A full boot and each import of the daemon would take up to a minute there. So sy
 needs, and each ddhcp is a fork of this program.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -3,8 +3,6 @@
 The argument is a directory with the release 0.10. The limits are in virtual time.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """What the operator does by the guide, and what devices can expect, in any story."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterator, Sequence

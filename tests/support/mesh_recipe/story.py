@@ -1,7 +1,5 @@
 """From fresh machines to devices that browse and roam, through an uplink's death, a cloned card and a power cut."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

@@ -1,7 +1,5 @@
 """A mesh of 0.10 is upgraded node by node, gets a second uplink, and meets one failure after another."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The namespace "cables" has the bridge ``air`` between the nodes' mesh ports, and
 It also stands for the homes' router on the bridge ``provider``, and for the Internet behind that router.
 """
 
-from __future__ import annotations
-
 import re
 import select
 import shlex
@@ -17,7 +15,6 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
-from typing import TypeVar
 
 from ddhcp.testbed import kernel
 from ddhcp.testbed.waiting import wait_until
@@ -55,10 +52,8 @@ deconfig) ip -4 address flush dev eth0 ;;
 esac
 """
 
-T = TypeVar("T")
 
-
-def eventually(condition: Callable[[], T], what: str) -> T:
+def eventually[T](condition: Callable[[], T], what: str) -> T:
     return wait_until(condition, PATIENCE_S, what, 0.5)
 
 

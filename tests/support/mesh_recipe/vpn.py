@@ -1,7 +1,5 @@
 """Chapters in which a node's owner sends all traffic through a VPN. A cable stands in for the tunnel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -5,8 +5,6 @@ address, a daemon exit or a resource leak always fails the run. Lost leases, lon
 logged warnings are tolerated only during a fault and the recovery from it.
 """
 
-from __future__ import annotations
-
 REALMS = 3
 LEASE_S = 20  # the shortest that dhcpcd accepts
 LEASE_TIMEOUT_S = 20.0  # the longest acceptable wait for a lease

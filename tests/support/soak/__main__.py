@@ -1,7 +1,5 @@
 """The command line of the soak tests: ``make soak``."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import random

@@ -1,7 +1,5 @@
 """Record soak test failures, and detect duplicate addresses and lost leases."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Inject random faults into the mesh, one at a time."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import signal

@@ -1,7 +1,5 @@
 """Monitor the processes, address blocks, logs and memory of the nodes in a soak test."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

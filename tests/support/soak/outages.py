@@ -4,8 +4,6 @@ Every client must get an address and keep it. No address may have two clients. N
 After each outage, the pair must return to full replication.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Run one roaming instance of each installed DHCP client program."""
 
-from __future__ import annotations
-
 import random
 import time
 

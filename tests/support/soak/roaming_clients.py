@@ -1,7 +1,5 @@
 """Built-in clients that join, renew, roam, reboot and leave at random."""
 
-from __future__ import annotations
-
 import random
 import select
 import time

@@ -4,8 +4,6 @@ A client holds an address from the ACK until the lease expires, or until a NAK, 
 Power and carrier loss do not end a lease.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections import defaultdict
@@ -143,7 +141,7 @@ def dhcpcd_file(client: str, path: Path) -> list[LeasePeriod]:
     try:
         message = Message.decode(path.read_bytes())
         written_at = path.stat().st_mtime
-    except (FileNotFoundError, DecodeError):
+    except FileNotFoundError, DecodeError:
         return []
     wall_to_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.time()
     return holdings(

@@ -6,8 +6,6 @@ Nodes are named by their *realm*, the number of their client network. Network fa
 that connects the nodes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

@@ -4,8 +4,6 @@ Normally each node has its own client network, its *realm*. Here all nodes are p
 argument ``realm`` only says which server is meant.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 Each node is a real daemon in its own namespace, and serves its own client network, its *realm*.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections.abc import Collection, Mapping

@@ -4,8 +4,6 @@ Tests and benchmarks use it. ``Pair`` knows no particular DHCP server, so that d
 through the same failures. ``DdhcpPair`` runs ddhcp.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Mapping, Sequence

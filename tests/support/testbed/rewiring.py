@@ -1,7 +1,5 @@
 """Changes to interfaces that only tests make."""
 
-from __future__ import annotations
-
 from ddhcp.testbed.links import Netlink
 
 

@@ -4,8 +4,6 @@ Normally a bridge connects the nodes, and they coordinate by multicast. Here eac
 main namespace routes between them. A site is named by its *realm*, the number of its node's client network.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path

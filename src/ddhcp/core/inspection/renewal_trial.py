@@ -8,8 +8,6 @@ A *scope* is the number of a subnet, of a class's ranges in it, or of an IPv6 po
 ``FIRST_SLOT`` on, that stands for an IPv6 address or prefix in a lease's ``address``.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

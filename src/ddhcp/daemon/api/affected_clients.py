@@ -5,8 +5,6 @@ The reply to an edit, and its preview, name these clients, so that the operator 
 does not record, such as the options that it sends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial

@@ -4,8 +4,6 @@ The hook is the operator's command, which is run once for each lease, release or
 blocks the event loop, except :meth:`Hooks.finish` at shutdown: the loop polls each child's process descriptor.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

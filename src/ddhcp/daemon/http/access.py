@@ -1,7 +1,5 @@
 """Decide who may read and who may make changes over HTTP, and whether connections are encrypted."""
 
-from __future__ import annotations
-
 import base64
 import ipaddress
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 ``trial.py`` sends the packets, and is not loaded until the first check.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 

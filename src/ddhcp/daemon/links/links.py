@@ -6,8 +6,6 @@ differences to the core as events. DHCPv4 and conflict probes are handled here. 
 the traffic between servers to ``PeerLinks``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

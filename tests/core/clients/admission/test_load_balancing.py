@@ -1,7 +1,5 @@
 """Two servers on one LAN: load balancing of new clients, exclusion of server addresses, and option mismatches."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Pool

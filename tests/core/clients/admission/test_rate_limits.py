@@ -1,7 +1,5 @@
 """Per-client limits on DISCOVERs, NAKs, offers and addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Pool

@@ -1,7 +1,5 @@
 """Servers in different networks split the new clients of the relayed subnets that they both serve."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Client classification and the precedence of class options."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Reservation

@@ -1,7 +1,5 @@
 """Allocation of reserved addresses, on one node and in a swarm."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """ARP probes before an OFFER."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import effects as f

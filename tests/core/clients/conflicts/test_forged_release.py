@@ -1,7 +1,5 @@
 """A client whose RELEASE was forged keeps its address."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import events as e

@@ -1,7 +1,5 @@
 """Conflict probes do not harm the network: how many there are, their form, and answers that come late."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 
 import pytest

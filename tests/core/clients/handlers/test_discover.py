@@ -1,7 +1,5 @@
 """DISCOVER: the choice of the offered address, rapid commit and IPv6-only. Brackets name Kea's equivalent tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Pool

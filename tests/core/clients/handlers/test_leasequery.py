@@ -1,7 +1,5 @@
 """DHCPLEASEQUERY (RFC 4388): access control and replies."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ddhcp.core.policy import Network, Policy

@@ -1,7 +1,5 @@
 """Ignored message fields, the client FQDN option, and invalid runtime options. Brackets name Kea's equivalent tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import events as e

@@ -1,7 +1,5 @@
 """RELEASE, DECLINE and INFORM. Brackets name Kea's equivalent tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import effects as f

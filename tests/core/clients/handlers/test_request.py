@@ -1,7 +1,5 @@
 """REQUEST in each client state: ACK, NAK or no reply. Brackets name Kea's equivalent tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import NodeConfig, Pool

@@ -1,7 +1,5 @@
 """Merging of global, subnet, class and host options."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

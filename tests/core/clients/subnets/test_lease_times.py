@@ -1,7 +1,5 @@
 """Lease time negotiation, T1 and T2."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

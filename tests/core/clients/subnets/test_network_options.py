@@ -1,7 +1,5 @@
 """Router and DNS server options: configured values, and defaults derived from the host."""
 
-from __future__ import annotations
-
 import pytest
 
 from ddhcp.core import Pool

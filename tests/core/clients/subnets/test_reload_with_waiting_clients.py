@@ -1,7 +1,5 @@
 """A reload that removes a subnet while clients wait for an address or a peer."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Subnet and range selection with several client links, shared networks and client classes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

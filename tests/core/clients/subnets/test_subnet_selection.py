@@ -1,7 +1,5 @@
 """Subnet selection by giaddr, link selection (RFC 3527) and option 118 (RFC 3011)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest
