@@ -296,7 +296,7 @@ def test_the_small_files_load_completely(release: str) -> None:
     devices, names, alerts = (PROMISES / f"{release}/store.{kind}" for kind in ("devices", "names", "alerts"))
     assert sum(map(len, known_devices.load(devices))) == len(devices.read_text().splitlines())
     assert len(FirstUseTimes(names.read_text())) == len(
-        {tuple(x.split(" ")[:3]) for x in names.read_text().splitlines()}
+        {tuple(x.split(" ")[:3]) for x in names.read_text().splitlines() if not x.startswith("#")}
     )
     stored = json.loads(alerts.read_text())
     assert sum(map(len, saved_state.load(alerts).values())) == sum(map(len, stored.values())) > 0
