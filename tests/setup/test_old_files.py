@@ -45,3 +45,16 @@ def test_a_subnet_is_left_out_if_only_the_old_server_leases_there(tmp_path, monk
     files = OldFiles(options, instance.Instance("lan"))
     files.convert()
     assert files.left_out == left_out
+
+
+def test_the_tsig_key_is_installed_beside_the_configuration(tmp_path, monkeypatch):
+    (tmp_path / "etc").mkdir()
+    monkeypatch.setattr(instance, "SERVICE_CONFIGURATIONS", tmp_path / "etc")
+    edited = f'{PARTIAL}\n[ddns]\nservers = ["10.91.0.53"]\nkey-file = "{tmp_path}/edited.tsig"\n'
+    texts = {tmp_path / "dhcpd.conf": DHCPD, tmp_path / "edited.toml": edited}
+    for path, text in {**texts, tmp_path / "edited.tsig": "hmac-sha256:k:c2VjcmV0\n"}.items():
+        path.write_text(text)
+    lan = instance.Instance("lan")
+    OldFiles(argparse.Namespace(old_files=list(texts), address=[], client_interface=["absent0"]), lan).convert()
+    assert f'key-file = "{lan.file("tsig")}"' in lan.config.read_text()
+    assert lan.file("tsig").read_text() == "hmac-sha256:k:c2VjcmV0\n"
