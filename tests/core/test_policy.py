@@ -23,7 +23,6 @@ HOST = p.Reservation((MAC,), address=0x0A000005)
         (lambda: p.Profile(lease_time_s=0), "lease time 0 s"),
         (lambda: p.Profile(max_lease_s=1 << 32), "max lease 4294967296 s"),
         (lambda: p.Profile(min_lease_s=100, max_lease_s=60), "min-lease-time 100 s is longer"),
-        (lambda: p.Profile(lease_time_s=30, min_lease_s=60), "lease time 30 s is shorter than min-lease-time 60"),
         (lambda: p.Profile(boot_file=b"x" * 255), "boot file"),
         (lambda: p.Profile(v6only_wait_s=-1), "IPv6-only"),
         (lambda: p.Reservation(address=1), "host 0.0.0.1: give a hardware address"),

@@ -131,7 +131,7 @@ def test_ddns_of_kea(tmp_path: Path) -> None:
         "reverse": False,
         "key-file": "/etc/ddhcp/ddhcp.tsig",
     }
-    assert ["differs from the DDNS domain" in note for note in result.notes] == [True]
+    assert (result.document["dhcp"]["dns-domain"], result.notes) == ("lan", [])
 
 
 @pytest.mark.parametrize("delimiter", [",", ";", "\t"])
@@ -159,3 +159,9 @@ def test_a_subnet_whose_names_move_to_another_domain_is_reported(tmp_path: Path)
     text = "domain=home.example\ndhcp-range=set:b,10.2.0.10,10.2.0.99\ndhcp-option=tag:b,15,guests.example"
     (note,) = Imported(tmp_path, {"old.conf": DNSMASQ % text}, LAN, "eth1 10.2.0.1/24").notes
     assert note.startswith("10.2.0.0/24: the hosts of this subnet are now NAME.guests.example")
+
+
+@pytest.mark.parametrize(("given", "written"), [("'Gi1/0/7'", "text:Gi1/0/7"), ("00:04:01", "00:04:01")])
+def test_ports_keep_their_readable_names(tmp_path: Path, given: str, written: str) -> None:
+    host = f'"reservations": [{{"circuit-id": "{given}", "ip-address": "10.1.0.9"}}]'
+    assert Imported(tmp_path, {"old.conf": KEA % host}, LAN).document["reservation"][0]["circuit-id"] == written

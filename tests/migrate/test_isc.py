@@ -90,7 +90,7 @@ else if (option arch = 00:07) or (option arch = 00:09) {
     assert found["dhcp"]["boot-file"] == "undionly.kpxe"
     assert [{key: value for key, value in each.items() if key != "name"} for each in found["class"]] == [
         {"sends": {"client-architecture": [7, 9]}, "boot-file": "x.efi"},
-        {"sends": {"client-architecture": [7, 9]}, "circuit-id": ["70:6f:72:74:31"], "boot-file": "one.efi"},
+        {"sends": {"client-architecture": [7, 9]}, "circuit-id": ["text:port1"], "boot-file": "one.efi"},
         {"sends": {"client-architecture": [16]}, "boot-file": "http://10.2.0.4/x.efi"},
         {"sends": {"user-class": ["text:iPXE"]}, "boot-file": "menu.ipxe"},
         {"vendor-class": ["PXEClient"], "sends": {"client-architecture": [7]}, "boot-file": "grub.efi"},

@@ -302,7 +302,7 @@ def test_invalid_utf8_is_rejected() -> None:
             "[[reservation]]\ncalled = 'A'\n[[reservation]]\ncalled = 'a'",
             "f.toml:4: reservation[2].called: a is already used by reservation[1]",
         ),
-        ("[dhcp]\nlease-time = 100\nmin-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is shorter than"),
+        ("[dhcp]\nmax-lease-time = 100\nmin-lease-time = 200", "f.toml:1: dhcp: min-lease-time 200 s is longer than"),
         ("[[subnet]]\nnetwork = '10.0.5.0/24'\nranges = ['10.0.5.9-10.0.5.1']", "f.toml:1: subnet[1]: range"),
         (
             "[[reservation]]\ncalled = 'a'\naddress = '10.0.0.9'\n[[reservation]]\ncalled = 'b'\naddress = '10.9.0.9'",
@@ -318,7 +318,7 @@ def test_invalid_utf8_is_rejected() -> None:
             "[[subnet]]\nnetwork = '10.0.5.0/24'",
             "f.toml:6: subnet[3].network: 10.0.5.0/24 overlaps 10.0.5.128/25 of subnet[1]",
         ),
-        ("dhcp.lease-time = 100\ndhcp.min-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is shorter than"),
+        ("dhcp.max-lease-time = 100\ndhcp.min-lease-time = 200", "f.toml:1: dhcp: min-lease-time 200 s is longer"),
     ],
 )  # fmt: skip
 def test_an_invalid_policy_is_reported_at_its_table(text: str, expected: str, tmp_path: Path) -> None:

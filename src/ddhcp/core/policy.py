@@ -17,6 +17,7 @@ from ..dhcp.constants import OPT_TFTP_SERVER
 from ..primitives.identifiers import Address
 from .address_set import AddressSet, Span
 from .definitions.client_class import KNOWN, ClientClass, Pattern, Sent
+from .definitions.domain_tags import domain_tags
 from .definitions.network import AddressRange, Network, finder, network_of
 from .definitions.profile import INFINITE_LEASE_S, MAX_LEASE_S, OWN_OPTIONS, OWN_OPTIONS6, Broadcast, Profile
 from .definitions.reservation import MAX_CLIENT_ID, Reservation, port_key
@@ -154,6 +155,7 @@ class Policy:
     accepted_servers: tuple[int | bytes, ...] = ()
     tftp_server: bytes = b""
     slots: SlotPlan | None = field(init=False, repr=False, compare=False)
+    domain_tags: dict[str, int] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         if self.everyone.options or self.everyone.lease_time_s is not None:
@@ -177,6 +179,7 @@ class Policy:
             object.__setattr__(self, "hosts", host_table(self.reservations))
         self._check_reservations(known_classes)
         object.__setattr__(self, "slots", self._lay_out() if self.subnets6 else None)
+        object.__setattr__(self, "domain_tags", domain_tags(self.classes))
 
     def _lay_out(self) -> SlotPlan:
         """Assign slots to the IPv6 ranges, prefix pools and reservations."""

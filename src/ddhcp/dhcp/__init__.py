@@ -9,7 +9,7 @@ from ..primitives.pickling import register_frozen
 from . import constants
 from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery
-from ._domain_names import Fqdn, encode_fqdn_reply
+from ._domain_names import FQDN_SERVER_UPDATES, Fqdn, encode_fqdn_reply
 from ._formatting import format_option, option_text, printable, unambiguous
 from ._fqdn_policy import FqdnPolicy
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
