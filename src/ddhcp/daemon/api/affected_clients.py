@@ -8,7 +8,7 @@ does not record, such as the options that it sends.
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from ...core import dotted
 from ...core.inspection.lost_leases import LostLease, LostLeases
@@ -17,7 +17,7 @@ from ...core.records import StoredLease
 from ...dhcp.constants import OPT_ROUTER
 from ...settings import dhcp, schema
 from ..rows import holder_text, hostname_text, mac_of
-from ..runtime.deferred import Deferred, both, settled
+from ..runtime.deferred import Deferred, deferring
 from ..shared_config.entries import DENY, TABLES, option_key
 from ..shared_config.records import IPV6
 from .applied_config import AppliedConfig
@@ -78,38 +78,24 @@ class AffectedClients:
         self._warnings: list[str] = []
         self._has_leases = False
 
-    def find(self, families: Sequence[ClientList]) -> Deferred[Harm]:
+    @deferring
+    async def find(self, families: Sequence[ClientList]) -> Harm:
         """Return the leases that could be renewed before the change, and cannot after it.
 
         ``families``: the lists of IPv4 and DHCPv6 leases. Both query the peers at once, and are then read in turn.
         """
         asked = [(clients, clients.ask_peers(self._clock())) for clients in families]
-        done: Deferred[object] = settled(None)
         for clients, answered in asked:
-            done = both(done, answered).chain(partial(self._read, clients))
-        return done.chain(lambda _: self._background(self._with_moved))
+            await answered
+            cursor: int | None = 0
+            while cursor is not None:
+                leases, cursor = clients.running(cursor, ROWS_PER_STEP, self._clock())
+                await self._background(partial(self._add_lost_among, leases))
+        return cast("Harm", await self._background(self._with_moved))
 
     @cached_property
     def _lost(self) -> LostLeases:
         return LostLeases(self._before.trial, self._after.trial)
-
-    def _read(self, clients: ClientList, _: object) -> Deferred[object]:
-        """Examine all pages of one list. The unused argument is the result of the previous step."""
-        done: Deferred[object] = Deferred()
-
-        def proceed(cursor: int | Exception | None) -> None:
-            """Continue at the next page, or finish: None follows the last page, and an exception ends the work."""
-            if isinstance(cursor, int):
-                settled(cursor).chain(examine_page).then(proceed)
-            else:
-                done.settle(cursor)
-
-        def examine_page(first: int) -> Deferred[int | None]:
-            leases, following = clients.running(first, ROWS_PER_STEP, self._clock())
-            return self._background(partial(self._add_lost_among, leases)).map(lambda _: following)
-
-        proceed(0)
-        return done
 
     def _add_lost_among(self, leases: list[StoredLease]) -> None:
         for lease in leases:
