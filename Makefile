@@ -1,12 +1,12 @@
-# `make help` lists the targets. A Debian 12 with python3 and make is enough to start from.
+# `make help` lists the targets. A Debian with Python 3.15 and make is enough to start from.
 
 ifneq ($(shell uname -s),Linux)
 $(error ddhcp runs only on Linux; use a Linux container or virtual machine)
 endif
 
-PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+WITH_VENV := PATH="$(CURDIR)/$(BIN):$$PATH"
 # Namespace tests mostly wait for protocol timers, so they get more workers than there are cores.
 JOBS ?= $(shell nproc)
 NETNS_JOBS ?= 4
@@ -25,6 +25,7 @@ PYTEST := $(BIN)/python -m pytest --dist worksteal
 ON_COMPILED := -o pythonpath="build/compiled tests" --ignore tests/core/test_outbox.py
 # Importing schemathesis would cost each worker seconds.
 SLOW_NETNS := -m "slow and netns" -p no:schemathesis
+FRESH_SEED := $${DDHCP_SEED:-$$(shuf -i 2-999999999 -n 1)}
 STAGES ?=
 SOAK_ARGS ?=
 EVALUATION_ARGS ?=
@@ -33,11 +34,6 @@ BENCH_ARGS ?=
 # With 0, as in .ci/run, the tests marked `repetition` are left out, and what only they need is not built.
 export DDHCP_REPETITIONS ?= 1
 for_repetitions = $(if $(filter 0,$(DDHCP_REPETITIONS)),,$1)
-# The Pythons that packages are compiled for: `own`, those of .venv and of this Debian, or `all`, with Debian 12's and
-# 13's. Repetitions of the packages' tests need all, and a checkout that has once built for all keeps to that.
-GOALS_FOR_ALL := $(call for_repetitions,test-slow test-packages)
-NEEDS_ALL := $(filter $(GOALS_FOR_ALL),$(MAKECMDGOALS))$(wildcard build/pythons-all.stamp)
-COMPILE_FOR ?= $(if $(NEEDS_ALL),all,own)
 SOURCES := $(shell find src/ddhcp -name '*.py')
 SCRIPTS = $(shell grep -rlIE '^.(!.*[/ ](ba)?sh$$|!/bin/sh| shellcheck shell=)' .ci model packaging tools)
 
@@ -48,7 +44,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: bench-setup evaluation flood fuzz kill-test mutation performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
-.PHONY: test-oldest compiled test-all test-slow test-network test-emulated test-packages test-compiled
+.PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .PHONY: test-models test-flood test-programs
 .DEFAULT_GOAL := help
 
@@ -60,61 +56,39 @@ venv: $(VENV)/runtime.stamp ## build .venv with ddhcp in it, from the lock file
 venv-dev: $(VENV)/dev.stamp ## add the development tools to .venv
 
 $(VENV)/runtime.stamp: requirements/runtime.lock pyproject.toml
-	@PYTHON=$(PYTHON) tools/venv
+	@tools/venv
 
-# uv takes a fraction of pip's time, but does not read pip's configuration, which may name the only reachable index.
-install_lock = tools/as-owner $(BIN)/uv pip install --quiet --python $(VENV) --require-hashes --compile-bytecode -r $1 || \
-	tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $1
+# Installs a dependency group of pyproject.toml. uv takes a fraction of pip's time, but does not read pip's
+# configuration, which may name the only reachable index.
+LOCKED := --quiet --require-hashes --constraint requirements/dev.lock
+install_group = tools/as-owner $(BIN)/uv pip install $(LOCKED) --python $(VENV) --compile-bytecode --group $1 || \
+	tools/as-owner $(BIN)/pip install $(LOCKED) --disable-pip-version-check --group $1
 
-# The quick tests need no browser library, and Playwright has no wheel for Alpine.
 $(VENV)/test.stamp: requirements/dev.lock $(VENV)/runtime.stamp
 	@echo "Installing the development tools into $(VENV)"
-	@sed -n '/^uv==/,/[^\\]$$/p' $< | tools/as-owner tee $(VENV)/uv.lock >/dev/null
-	@sed -E '/^(axe-playwright-python|greenlet|playwright)==/,/[^\\]$$/d' $< | tools/as-owner tee $(VENV)/test.lock >/dev/null
-	@tools/as-owner $(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r $(VENV)/uv.lock
-	@$(call install_lock,$(VENV)/test.lock)
+	@tools/as-owner $(BIN)/pip install $(LOCKED) --disable-pip-version-check uv
+	@$(call install_group,test)
 	@tools/as-owner touch $@
 
-$(VENV)/dev.stamp: requirements/dev.lock $(VENV)/test.stamp
-	@$(call install_lock,$<)
+$(VENV)/%.stamp: $(VENV)/test.stamp
+	@$(call install_group,$*)
 	@tools/as-owner touch $@
 
-# The wheel's dependencies for the system's Python, so that the tests of an installation need no network.
-DOWNLOAD := $(BIN)/pip --python /usr/bin/python3 download --quiet --disable-pip-version-check --dest build/wheels
-build/wheels.stamp: requirements/runtime.lock requirements/dev.lock $(VENV)/dev.stamp
-	@$(DOWNLOAD) --require-hashes -r requirements/runtime.lock
-	@sed -n 's/^\([a-z].*\) \\$$/\1/p' requirements/dev.lock >build/versions.txt
-	@$(DOWNLOAD) --constraint build/versions.txt apprise cryptography
+# The wheel's dependencies, so that the tests of an installation need no network.
+build/wheels.stamp: $(VENV)/runtime.stamp
+	@$(BIN)/pip download --quiet --disable-pip-version-check --dest build/wheels --require-hashes -r requirements/runtime.lock
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.
 build/roots.stamp: tools/debian-root
 	@echo "Unpacking Python for other architectures"
-	@tools/debian-root trixie armhf build/roots/armhf python3
-	@tools/debian-root bookworm s390x build/roots/s390x python3
+	@tools/debian-root forky armhf build/roots/armhf python3.15
+	@tools/debian-root forky s390x build/roots/s390x python3.15
 	@touch $@
 
-# Wrapper scripts for the Python versions that the packages are compiled for.
-build/pythons-own.stamp build/pythons-all.stamp: build/pythons-%.stamp: packaging/pythons tools/debian-root $(VENV)/dev.stamp
-	@packaging/pythons "$(CURDIR)/$(BIN)/python" build/pythons $*
-	@touch $@
-
-# Debian 12's Python is the oldest that ddhcp supports, and the same as OpenWrt 24.10's.
-build/oldest.stamp: $(VENV)/test.stamp
-	@$(BIN)/uv venv --quiet --clear --seed --python /usr/bin/python3 build/oldest
-	@$(BIN)/uv pip install --quiet --python build/oldest --require-hashes --compile-bytecode -r $(VENV)/test.lock
-	@$(BIN)/uv pip install --quiet --python build/oldest --no-deps --no-build-isolation --editable .
-	@touch $@
-
-build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons-$(COMPILE_FOR).stamp $(SOURCES) | pages
-	@tools/need cc=gcc
+build/packages.stamp: setup.py pyproject.toml packaging/wheels $(SOURCES) | pages
 	@rm -f dist/*.whl
-	@PATH="$(CURDIR)/$(BIN):$$PATH" packaging/wheels build/pythons dist
-	@touch $@
-
-# Debian 12's podman-compose ignores network_mode.
-build/compose.stamp: requirements/compose.lock $(VENV)/dev.stamp
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --upgrade --target build/compose -r $<
+	@$(WITH_VENV) packaging/wheels dist
 	@touch $@
 
 # No stable Debian has Kea 3.0, so only a repetition uses it.
@@ -123,20 +97,25 @@ build/kea3.stamp: tools/debian-root
 	@touch $@
 
 # Kea's shell, other clients of its API, Ansible, and the API server of Kubernetes.
-build/automation.stamp: requirements/automation.lock tools/debian-root $(VENV)/dev.stamp
+build/automation.stamp: tools/debian-root $(VENV)/test.stamp
 	@echo "Unpacking the automation tools"
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-compile --upgrade \
-		--target build/automation -r $<
+	@$(call install_group,automation --upgrade --target build/automation)
 	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea-shell kea-ctrl-agent
 	@command -v micromamba >/dev/null || { echo "kube-apiserver comes from conda-forge; install micromamba" >&2; exit 1; }
 	@micromamba create --quiet --yes --no-deps --root-prefix "$(CURDIR)/build/conda" --name kubernetes -c conda-forge \
 		kubernetes-server=1.34
 	@touch $@
 
-build/image.stamp: build/compose.stamp tools/container-image tools/podman $(wildcard packaging/container/*) $(SOURCES)
+build/system.stamp: tools/debian-system
 	@tools/unpack image
+	@echo "Installing a Debian with Python 3.15"
+	@tools/debian-system build/roots/system
+	@touch $@
+
+build/image.stamp: build/system.stamp $(VENV)/dev.stamp tools/container-image tools/podman \
+		$(wildcard packaging/container/*) $(SOURCES)
 	@echo "Building the container image"
-	@tools/container-image build/image
+	@tools/container-image build/roots/system build/image
 	@touch $@
 
 build/compiled.stamp: build/packages.stamp
@@ -156,7 +135,7 @@ test: $(VENV)/test.stamp ## run the quick tests, with real DHCP clients in netwo
 	@PYTHONPATH=tests tools/as-owner --stay-root $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
 test-all: ## run .ci/run with all repetitions and a fresh seed (as root; DDHCP_SEED=N repeats a run, STAGES=... a part)
-	@DDHCP_REPETITIONS=1 DDHCP_SEED=$${DDHCP_SEED:-$$(shuf -i 2-999999999 -n 1)} .ci/run $(STAGES)
+	@DDHCP_REPETITIONS=1 DDHCP_SEED=$(FRESH_SEED) .ci/run $(STAGES)
 
 # Downloads ahead of the slow tests, so that no program is replaced while a test uses it.
 test-programs: build/automation.stamp build/wheels.stamp $(call for_repetitions,build/kea3.stamp build/roots.stamp)
@@ -196,15 +175,6 @@ test-packages: venv-dev deb pages compiled build/wheels.stamp build/image.stamp 
 test-flood: venv-dev
 	@tools/unpack test
 	@DDHCP_REPETITIONS=1 $(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
-
-test-oldest: build/oldest.stamp ## run the quick tests, and those of TLS and set-up, with the system's Python (as root)
-	@tools/unpack test
-	@PYTHONPATH=tests build/oldest/bin/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
-	@build/oldest/bin/python -m pytest -m slow $(PYTEST_ARGS) \
-		tests/netns/test_setup.py::test_several_interfaces_later_switches_and_a_purge \
-		tests/packaging/test_install.py tests/setup/test_setup_parts.py tests/daemon/registry/test_etcd_tls.py \
-		tests/daemon/http/test_http.py::test_https_survives_bad_clients_and_a_renewal_of_its_certificate \
-		tests/daemon/http/test_http_settings.py::test_bad_certificates_are_explained
 
 test-compiled: compiled ## run the tests of the codecs and the daemon with the compiled package
 	@tools/unpack test slow
@@ -250,8 +220,7 @@ types: venv-dev ## check types
 docs: venv-dev ## regenerate the reference pages
 	@$(BIN)/python tools/documents.py
 
-evaluation: compiled ## measure simulated swarms, write docs/development/evaluation.md (EVALUATION_ARGS="--seeds 1" for less)
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/evaluation.lock
+evaluation: compiled $(VENV)/evaluation.stamp ## measure simulated swarms, write docs/development/evaluation.md (EVALUATION_ARGS="--seeds 1" for less)
 	@mkdir -p build
 	@rm -f build/mixed.jsonl
 	@PYTHONPATH="$(CURDIR)/build/compiled" $(BIN)/ddhcp-sim --classic 0.5 --seeds 40 --nodes 4 --clients 12 --json build/mixed.jsonl
@@ -281,20 +250,13 @@ KILLS ?= 1000
 kill-test: venv-dev ## kill the daemon under load, KILLS=1000 times, and check that no acknowledged lease is lost
 	@$(BIN)/python -m bench.kills --kills $(KILLS)
 
-FUZZ_ARGS ?=
-# Atheris has no build for Python 3.14 or later.
-fuzz: build/oldest.stamp ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30 session")
-	@build/oldest/bin/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/fuzz.lock
-	@build/oldest/bin/python tests/fuzz/guided.py $(FUZZ_ARGS)
-
-build/mutmut.stamp: requirements/mutation.lock $(VENV)/dev.stamp
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps --upgrade \
-		--target build/mutmut -r $<
-	@touch $@
+EXAMPLES ?= 20000
+fuzz: venv-dev ## fuzz the parsers and the core with a fresh seed (EXAMPLES=200000 for longer, PYTEST_ARGS="-k dhcp6")
+	@DDHCP_FUZZ_EXAMPLES=$(EXAMPLES) DDHCP_SEED=$(FRESH_SEED) $(PYTEST) -n $(JOBS) tests/fuzz $(PYTEST_ARGS)
 
 MUTATION_ARGS ?=
-mutation: build/mutmut.stamp ## plant small bugs, and list those that no test finds (MUTATION_ARGS="outbox store")
-	@PYTHONPATH="$(CURDIR)/build/mutmut" $(BIN)/python tools/mutate.py --jobs $(JOBS) $(MUTATION_ARGS)
+mutation: venv-dev $(VENV)/mutation.stamp ## plant small bugs, and list those that no test finds (MUTATION_ARGS="outbox store")
+	@$(BIN)/python tools/mutate.py --jobs $(JOBS) $(MUTATION_ARGS)
 
 PACKETS ?= 1000000
 flood: venv-dev ## send a daemon a million malformed packets (PACKETS=20000 for fewer; as root)
@@ -304,10 +266,6 @@ soak: venv-dev ## run a mesh and a pair under faults for an hour each (SOAK_ARGS
 	@tools/unpack test
 	@PYTHONPATH="$(CURDIR)/tests" $(BIN)/python -m support.soak $(SOAK_ARGS)
 	@PYTHONPATH="$(CURDIR)/tests" $(BIN)/python -m support.soak --pair $(SOAK_ARGS)
-
-$(VENV)/docs.stamp: requirements/docs.lock $(VENV)/dev.stamp
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/docs.lock
-	@touch $@
 
 site: $(VENV)/docs.stamp ## build the manual as HTML in site/
 	@mkdir -p build
@@ -323,22 +281,17 @@ build/deb.stamp: build/packages.stamp packaging/deb packaging/launcher README.md
 		$(shell find docs $(addprefix packaging/,debian examples grafana prometheus systemd) -type f)
 	@tools/unpack deb
 	@rm -f dist/*.deb
-	@for wheel in dist/*.whl; do packaging/deb $$wheel build/pages build/pythons dist || exit; done
+	@for wheel in dist/*.whl; do $(WITH_VENV) packaging/deb $$wheel build/pages dist || exit; done
 	@touch $@
 
 deb: build/deb.stamp ## build the Debian packages in dist/: pure Python, and compiled for this machine
 
-LOCK := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
-	--no-header --no-annotate
+LOCK := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --no-annotate \
+	pyproject.toml --extra etcd --group build
 lock: venv-dev build/eslint.stamp ## bring the lock files up to date with pyproject.toml and tools/eslint/package.json
-	@printf 'setuptools\nwheel\n' | $(LOCK) --extra http pyproject.toml - -o requirements/runtime.lock
-	@printf 'setuptools\nwheel\n' | $(LOCK) --extra dev pyproject.toml - -o requirements/dev.lock
-	@$(LOCK) --extra docs pyproject.toml -o requirements/docs.lock
-	@$(LOCK) --extra evaluation pyproject.toml -o requirements/evaluation.lock
-	@$(LOCK) --extra fuzz pyproject.toml -o requirements/fuzz.lock
-	@echo mutmut | $(LOCK) --constraint requirements/dev.lock - -o requirements/mutation.lock
-	@echo podman-compose | $(LOCK) - -o requirements/compose.lock
-	@printf 'ansible-core\nkea-exporter\nnetbox-kea-ng\n' | $(LOCK) - -o requirements/automation.lock
+	@$(LOCK) -o requirements/runtime.lock
+	@$(LOCK) $(addprefix --group ,test dev automation docs evaluation mutation) --constraint requirements/runtime.lock \
+		-o requirements/dev.lock
 	@$(NPM) install --prefix tools/eslint --package-lock-only --omit-lockfile-registry-resolved
 
 clean: ## remove everything that was built

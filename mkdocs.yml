@@ -48,7 +48,6 @@ nav:
           - how-to/vlans.md
           - how-to/relays.md
           - how-to/ipv6.md
-          - how-to/openwrt.md
           - how-to/change-over.md
           - how-to/appliances.md
           - how-to/classic-swarm.md

@@ -20,7 +20,7 @@ def run_ci(checkout: Path, broken: str, *stages: str, repetitions: str = "1") ->
     shutil.copytree(ROOT / ".ci", checkout / ".ci")
     tools = checkout / "tools"
     tools.mkdir()
-    for name in ("make", "need", "as-user", "nice"):
+    for name in ("make", "as-user", "nice"):
         (tools / name).write_text(STAND_IN)
         (tools / name).chmod(0o755)
     environment = {

@@ -5,7 +5,6 @@ from collections.abc import Callable
 
 import pytest
 
-from ddhcp.ctl import rich_fallback
 from ddhcp.ctl.formatting import table, text
 from ddhcp.ctl.lease_commands import show
 from ddhcp.migrate.report import wrap
@@ -15,7 +14,6 @@ PRINTERS: dict[str, Callable[[str], None]] = {
     "init": Dialogue(is_interactive=False).warn,
     "import": lambda message: print(*wrap(message), sep="\n"),
     "ddhcpctl": lambda message: show(Namespace(json=False), lambda: text(message)),
-    "without rich": rich_fallback.Console(width=80).print,
 }
 LONG = f"ddhcpctl config set accepted-servers={','.join(['192.168.100.200'] * 6)}"
 COMMANDS = ("ddhcp init --http", "`make venv`", "ddhcpctl retire 'attic, to the left'", "ip link set eth0.5 up", LONG)

@@ -57,30 +57,6 @@ COMMANDS = [
 ]  # fmt: skip
 
 
-WITHOUT_RICH = """
-import json, sys
-sys.modules["rich"] = None
-from ddhcp.ctl.main import main
-for arguments in json.loads(sys.argv[2]):
-    assert main(["-C", sys.argv[1], *arguments]) == 0
-    print(end="\\0", flush=True)
-"""
-
-
-@pytest.mark.slow
-def test_output_is_the_same_without_rich(run: Run, daemon: Daemon) -> None:
-    """OpenWrt has only the standard library."""
-    commands = [words for words in COMMANDS if words[0] != "top"]
-    found = subprocess.run(
-        [sys.executable, "-c", WITHOUT_RICH, str(daemon.path), json.dumps(commands)], capture_output=True, text=True,
-        check=True,
-    )  # fmt: skip
-    for words, plain in zip(commands, found.stdout.split("\0"), strict=False):
-        _, drawn, _ = run(*words)
-        assert max(map(len, plain.splitlines())) <= 80 or words == ["events"]
-        assert sorted("".join(plain.split())) == sorted("".join(drawn.split())), words
-
-
 @pytest.mark.parametrize("arguments", COMMANDS, ids=" ".join)
 def test_every_command_shows_its_answer_in_80_plain_columns(run: Run, arguments: list[str]) -> None:
     status, out, err = run(*arguments)

@@ -3,11 +3,10 @@
 from support import mesh_guide, releases
 
 RECURSIVE = "it runs this very test"
-WHEEL_FILE = "./ddhcp-0.16.0-py3-none-manylinux_2_36_x86_64.whl"
+UV_INSTALL = "XDG_DATA_HOME=/usr/local/share uv tool install -p 3.15 --compile-bytecode"
 WHEEL = "tests/packaging/test_wheel.py takes it from the page and runs it"
 CI_BEFORE = "CI runs it before the tests"
 CI_AFTER = "CI runs it after the tests"
-ROUTER = "it needs OpenWrt; tests/packaging/test_openwrt.py runs what the package installs"
 ENGINE = "tests/packaging/test_container.py runs the compose file with Podman"
 SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
 ANSIBLE = "tests/netns/test_automation.py takes it from the page and runs it against a pair"
@@ -45,7 +44,6 @@ NOT_RUN = {
     "make test-all": RECURSIVE,
     "make site": CI_BEFORE,
     "make deb": "built before the tests; tests/packaging installs the result",
-    "make deb COMPILE_FOR=all": CI_BEFORE,
     "make wheel": "built before the tests; tests/packaging installs the result",
     "./network-test demo": "tests/testbed/test_demo.py checks each step",
     "make bench": f"{TOO_SLOW}tests/bench",
@@ -85,23 +83,21 @@ NOT_RUN = {
     "kubectl apply -f packaging/container/daemonset.yaml": CLUSTER,
     "kubectl create secret generic ddhcp-key --namespace ddhcp --from-file swarm.key": CLUSTER,
     "kubectl label node attic cellar ddhcp=server": CLUSTER,
-    "apt install etcd-server python3-etcd3gw": "tests/netns/test_etcd_setup.py does the same with three members",
+    "apt install etcd-server": "tests/netns/test_etcd_setup.py does the same with three members",
     "systemctl restart etcd": "tests/docs/setup/how-to/sites.sh starts one member",
     "systemctl edit ddhcp@mesh": "it opens an editor",
     "./network-test ctl 0 top": "it is interactive; tests/ctl/test_ctl_commands.py runs it in a terminal",
-    f"PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '{WHEEL_FILE}[http,notify]'": WHEEL,
-    f"UV_TOOL_DIR=/opt/uv UV_TOOL_BIN_DIR=/usr/local/bin uv tool install '{WHEEL_FILE}[http,notify]'": WHEEL,
-    "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '.[http,notify]'": WHEEL,
+    f"{UV_INSTALL} .": WHEEL,
+    f"{UV_INSTALL} '.[dns,http,notify]'": WHEEL,
+    "XDG_DATA_HOME=/usr/local/share uv tool uninstall ddhcp": WHEEL,
     "ddhcp-install": WHEEL,
     "ddhcp backup /root/before-upgrade.backup": WHEEL,
     "git pull": WHEEL,
     f"git reset --keep {releases.COMMITS[releases.LATEST]}": WHEEL,
-    "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force '.[http,notify]'": WHEEL,
     "ddhcpctl retire attic": WHEEL,
     "ddhcpctl peer-down": "it needs a dead partner; tests/netns/test_outages.py runs it",
     "systemctl disable --now ddhcp@lan": WHEEL,
     "ddhcp-install --remove": WHEEL,
-    "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx uninstall ddhcp": WHEEL,
     "rm -r /etc/ddhcp /var/lib/ddhcp": WHEEL,
     "userdel ddhcp": WHEEL,
     "docker compose -f compose.lan.yaml up --detach --build": ENGINE,
@@ -119,23 +115,6 @@ NOT_RUN = {
     "ddhcp-import -c eth0 --address 192.168.1.2/24 -o pair.toml one/pihole.toml two/pihole.toml": PI_HOLES,
     "ddhcp init --from pair.toml one/dhcp.leases two/dhcp.leases": PI_HOLES,
     "ddhcp init --from ddhcp.toml": "it needs another fresh install; tests/netns/test_backup.py runs it",
-    "echo 'src-link ddhcp /path/to/ddhcp/packaging' >> feeds.conf": ROUTER,
-    "./scripts/feeds update -a": ROUTER,
-    "./scripts/feeds install ddhcp": ROUTER,
-    "[ -e feeds.conf ] || cp feeds.conf.default feeds.conf": ROUTER,
-    "echo CONFIG_PACKAGE_ddhcp=m >> .config": ROUTER,
-    "make defconfig": ROUTER,
-    "make package/feeds/ddhcp/openwrt/compile": ROUTER,
-    "opkg remove ddhcpd": ROUTER,
-    "opkg install ./ddhcp_0.16.0-r1_all.ipk": ROUTER,
-    "apk add --allow-untrusted ./ddhcp-0.16.0-r1.apk": ROUTER,
-    "uci set ddhcpd.settings.enabled=1": ROUTER,
-    "uci set ddhcpd.settings.block_network=10.0.0.0/16": ROUTER,
-    "uci commit ddhcpd": ROUTER,
-    "/etc/init.d/ddhcpd restart": ROUTER,
-    "/etc/init.d/ddhcpd reload": ROUTER,
-    "logread -e ddhcp": ROUTER,
-    "pip install rich": ROUTER,
 }
 
 # Replacements that finish sooner, or at all.
@@ -178,7 +157,6 @@ WITHOUT_PAIR = {
     "how-to/mesh.md": NO_LAN_PAIR,
     "how-to/metrics.md": ANY_SERVER,
     "how-to/names.md": ANY_SERVER,
-    "how-to/openwrt.md": NO_LAN_PAIR,
     "how-to/security.md": "it creates by hand the key that `init` would create",
     "how-to/sites.md": NO_LAN_PAIR,
 }

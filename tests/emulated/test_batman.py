@@ -5,10 +5,10 @@ from ipaddress import IPv4Address, IPv4Network
 import pytest
 
 from ddhcp.core.membership.startup_learning import POLL_S
-from support.emulated.gluon import GluonRouter
+from support.emulated.gluon import PEER_MULTICASTS, GluonRouter
 from support.emulated.machine import Client
 from support.emulated.radio import NEXT_NODE, Air, Router
-from support.openwrt import ROOT, configure_gluon, ebtables_rules, firewall_rules, started
+from support.releases import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated]
 
@@ -82,11 +82,9 @@ def test_a_node_that_boots_out_of_range_leases_nothing_until_it_hears_the_mesh(m
     assert late.lease() != address
 
 
-def test_gluon_nodes_serve_with_the_rules_of_the_package_and_not_without(machine, tmp_path):
-    site = f"""prefix4 = '10.0.0.0/16', next_node = {{ip4 = '{NEXT_NODE}'}},
-        ddhcpd = {{range = '10.0.4.0/27', tentative_timeout = 3, block_timeout = 600, dhcp_lease_time = 3600}}"""
-    files = configure_gluon(site)
-    flags = started(files["ddhcpd"], tmp_path)[1:]
+def test_gluon_nodes_serve_with_their_rules_and_not_without(machine):
+    flags = f"""-c br-client -i br-client -N 10.0.4.0/27 -b 2 -B 600 -t 3 -s 2 --share-needs-key
+        -o lease-time=3600 -o 1:4:255.255.0.0 -o 54:4:{NEXT_NODE}""".split()
     air = Air(machine, "air", IN_A_LINE)
     a, b = nodes = [GluonRouter(air, name) for name in "ab"]
     printer = Client(machine, "printer", b)
@@ -103,7 +101,7 @@ def test_gluon_nodes_serve_with_the_rules_of_the_package_and_not_without(machine
     a.eventually(lambda: a.rejected() >= 6, "the rejection of three DISCOVERs on both interfaces")
     assert visitor.events() == [["deconfig"]]
     for node in nodes:
-        node.add_firewall_rules(firewall_rules(files["firewall"]))
+        node.open_firewall()
     rejected = [node.rejected() for node in nodes]
     visitor.lease()
 
@@ -112,7 +110,7 @@ def test_gluon_nodes_serve_with_the_rules_of_the_package_and_not_without(machine
     assert a.ask("peers")["peers"] == b.ask("peers")["peers"] == []
     assert b.ask("status")["learning"]
     for node in nodes:
-        node.add_ebtables_rules(ebtables_rules())
+        node.add_ebtables_rules(PEER_MULTICASTS)
     wait_for_each_other(nodes)
 
     address = phone.lease()

@@ -1,5 +1,6 @@
-"""Run the fuzz targets on their seeds and on deterministic mutations. `make fuzz` is the coverage-guided run."""
+"""Run the fuzz targets on their seeds, and on mutations that Hypothesis draws and shrinks. `make fuzz` draws more."""
 
+import os
 import random
 
 import fuzz_dhcp6
@@ -8,6 +9,8 @@ from fuzz_seeds import seeds
 from fuzz_session import Session
 from fuzz_source import Source
 from fuzz_targets import TARGETS
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from ddhcp import dhcp6, swarm
 from ddhcp.control_protocol import protocol
@@ -17,6 +20,7 @@ from ddhcp.swarm.constants import ENVELOPE
 
 INPUTS = {"session": 100, "settings": 200, "node": 2500, "node6": 1500, "session6": 2}  # mutations of all seeds
 MOST_INPUTS = 5000
+EXAMPLES = int(os.environ.get("DDHCP_FUZZ_EXAMPLES", "200"))  # of Hypothesis; costly targets get as much fewer
 
 
 def mutated(data: bytes, rng: random.Random) -> bytes:
@@ -48,6 +52,26 @@ def test_seeds_and_mutations(name: str) -> None:
         target(seed)
     for _ in range(INPUTS.get(name, MOST_INPUTS)):
         target(mutated(rng.choice(corpus), rng))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", TARGETS)
+def test_drawn_edits_of_the_seeds(name: str) -> None:
+    """Hypothesis prefers the edges of each range, and reduces a failing input to its fewest edits."""
+    target = TARGETS[name]()
+    corpus = seeds(name)
+    edit = st.tuples(st.integers(0, max(map(len, corpus))), st.integers(0, 8), st.binary(max_size=8))
+
+    @settings(max_examples=max(2, EXAMPLES * INPUTS.get(name, MOST_INPUTS) // MOST_INPUTS))
+    @given(st.sampled_from(corpus), st.lists(edit, min_size=1, max_size=8))
+    def check(seed: bytes, edits: list[tuple[int, int, bytes]]) -> None:
+        data = bytearray(seed)
+        for place, removed, inserted in edits:
+            at = place % (len(data) + 1)
+            data[at : at + removed] = inserted
+        target(bytes(data))
+
+    check()
 
 
 @pytest.mark.parametrize("data", [b"", b"\0", b"\xff"])

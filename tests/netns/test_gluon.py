@@ -9,7 +9,6 @@ from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
-from support.openwrt import configure_gluon, started
 
 pytestmark = [pytest.mark.netns, pytest.mark.needs("ip")]
 
@@ -64,8 +63,7 @@ def test_a_client_leases_renews_and_releases_at_the_next_node_address(make_mesh)
 @pytest.mark.repetition
 @pytest.mark.parametrize("has_key", [False, True])
 def test_a_new_node_lists_its_clients_only_with_a_key(make_mesh, has_key, tmp_path):
-    site = "prefix4 = '10.0.0.0/20', next_node = {ip4 = '10.0.0.1'}, ddhcpd = {range = '10.0.4.0/22'}"
-    flags = started(configure_gluon(site)["ddhcpd"], tmp_path)[1:]
+    flags = ("-c", "br-client", "-i", "br-client", "-b", "2", "-N", "10.0.4.0/22", "--share-needs-key", *SITE)
     key, file = tmp_path / "key", tmp_path / "own.toml"
     key.write_text("a key for all of these nodes")
     key.chmod(0o600)

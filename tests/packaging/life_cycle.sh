@@ -1,5 +1,6 @@
-# The life of a server that pipx has installed from /root/ddhcp, under systemd. See test_wheel.py, which sets:
-#   INSTALL, UPGRADE, ...   the manual's commands
+# The life of a server that uv has installed from /root/ddhcp, under systemd. See test_wheel.py, which sets:
+#   UPGRADE, RESTART, ...   the manual's commands
+#   INSTALL, FROM_PIPX      the last release's installation, and the changelog's step from that
 #   LAST_RELEASE            the version of the clone's previous commit
 #   NOTIFY                  flags of ddhcp init for alerts
 #   PARTNER_PROGRAMS        the second server's own installation, which stays as it is
@@ -68,7 +69,7 @@ serves_alone 3
 reports partner 'not s["redundancy"]["peers"]'
 [ -s /var/lib/ddhcp/lan/leases.sqlite ]
 sh -ec "$PURGE"
-[ -z "$(find /etc /opt/pipx/venvs /usr/local/bin /usr/local/share /var/lib -name 'ddhcp*')" ]
+[ -z "$(find /etc /usr/local/bin /usr/local/share /var/lib -name 'ddhcp*')" ]
 
 : Install the last release, and upgrade
 git clean -qfdx
@@ -78,9 +79,14 @@ $JOIN
 reports env "s['version'] == '$LAST_RELEASE'"
 serves_alone 2
 sh -ec "$BACKUP"
+git pull
+sh -ec "$FROM_PIPX"
+[ ! -e /opt/pipx/venvs/ddhcp ]
+reports env "s['version'] != '$LAST_RELEASE'"
+serves_alone 2
 sh -ec "$UPGRADE"
 serves_alone 2
-for command in status leases check; do  # the release imports modules of the new version, which may not fit
+for command in status leases check; do  # their modules are imported after the files were replaced
     ddhcpctl $command >/root/said 2>&1 || true
     [ -z "$(grep -E 'classic daemon|Traceback' /root/said)" ]
 done
@@ -88,7 +94,7 @@ sh -ec "$RESTART"
 reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
 eventually has_partner env
 serves_alone 2
-diff -rq --exclude=__pycache__ --exclude=README.md --exclude=sim src/ddhcp /opt/pipx/venvs/ddhcp/lib/*/site-packages/ddhcp
+diff -rq --exclude=__pycache__ --exclude=README.md --exclude=sim src/ddhcp /usr/local/share/uv/tools/ddhcp/lib/*/site-packages/ddhcp
 
 : Downgrade with the partner out of reach, so that leases and configuration come from the disk alone
 ddhcp init --yes --answer-dns

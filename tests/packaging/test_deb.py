@@ -1,4 +1,4 @@
-"""The Debian package: built, installed into a throw-away copy of this machine, and run as systemd would run it."""
+"""The Debian package: built, installed into throw-away machines, and run as systemd would run it."""
 
 import json
 import os
@@ -34,6 +34,7 @@ PORT = 8067
 NAMES = "/run/ddhcp/names/hosts"
 TIMEOUT_S = 30
 CONFIGURATION = 'server-interface = "server0"\nclient-interfaces = ["client0"]\nnetwork = "10.0.0.0/20"\n'
+QUICK_START = "[claiming]\nlearning-phase = false\ntentative-timeout = 2\n"
 WAITING_HOOK = """#!/bin/sh
 [ "$1" = release ] || exit 0
 touch /var/lib/ddhcp/mesh/begun
@@ -50,15 +51,28 @@ def machine(isolated: None, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 
 
 @contextmanager
-def installed(directory: Path) -> Iterator[Machine]:
+def installed(directory: Path, system: Path = Path("/")) -> Iterator[Machine]:
     architecture = run("dpkg", "--print-architecture").strip()
     package = next((ROOT / "dist").glob(f"ddhcp_*_{architecture}.deb"), None)
     assert package is not None, "no package in dist/; run make deb first (make test-all does)"
-    made = Machine(directory)
+    made = Machine(directory, system=system)
+    made.provide_python()
     made.path("/var/ddhcp.deb").write_bytes(package.read_bytes())
-    made.run("dpkg", "--install", "--force-depends", "/var/ddhcp.deb")
+    made.run("dpkg", "--install", "/var/ddhcp.deb")
     with closing(made):
         yield made
+
+
+def test_the_package_serves_on_a_debian_that_has_its_python(links: None, tmp_path: Path) -> None:
+    """That Debian's systemd does not boot beside cgroups v1, so the other tests have this host's, and its Python."""
+    (tmp_path / "machine").mkdir()
+    with installed(tmp_path / "machine", ROOT / "build/roots/system") as machine:
+        assert not machine.path("/usr/bin/python3.15").is_symlink()
+        assert machine.run("/usr/bin/ddhcp", "--version").endswith("(compiled)\n")
+        libraries = "import sys; sys.path[:0] = ['/usr/lib/ddhcp']; import apprise, cryptography.fernet, dns, etcd3gw"
+        machine.run("/usr/bin/python3.15", "-Ic", libraries)
+        machine.path("/etc/ddhcp/mesh.toml").write_text(f'{CONFIGURATION}{QUICK_START}[http]\nlisten = "{PORT}"\n')
+        run_without_systemd(machine, tmp_path)
 
 
 def test_programs_pages_and_completions_are_installed(machine: Machine) -> None:
@@ -157,7 +171,7 @@ def test_service_life_cycle(machine: Machine, links: None, tmp_path: Path) -> No
     fast.parent.mkdir(parents=True)
     fast.write_text("[Service]\nRestartSec=100ms\n")
     machine.path("/etc/ddhcp/mesh.toml").write_text(
-        f'{CONFIGURATION}[claiming]\nlearning-phase = false\ntentative-timeout = 2\n[dhcp]\ndeny = ["{DENIED}"]\n'
+        f'{CONFIGURATION}{QUICK_START}[dhcp]\ndeny = ["{DENIED}"]\n'
         f'[http]\nlisten = "{PORT}"\n[names]\nfile = "{NAMES}"\n'
     )
     try:
@@ -314,6 +328,7 @@ def run_without_systemd(machine: Machine, directory: Path) -> None:
             assert not re.search(r"^Uid:.*\b0\b", status, re.MULTILINE)
             assert re.search(r"^CapEff:\t0000000000002400$", status, re.MULTILINE)
             assert lease(directory) in machine.run("/usr/bin/ddhcpctl", "-C", "/run/ddhcp/mesh/ddhcp.sock", "leases")
+            assert fetch("/").startswith("<!doctype html>")
         finally:
             daemon.terminate()
             assert daemon.wait(timeout=TIMEOUT_S) == 0, (directory / "log").read_text()

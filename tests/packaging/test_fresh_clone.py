@@ -1,5 +1,6 @@
-"""The launchers of a checkout in which nothing is built, on a Python without libraries."""
+"""The launchers of a checkout in which nothing is built."""
 
+import ast
 import os
 import pwd
 import shutil
@@ -11,10 +12,12 @@ from pathlib import Path
 
 import pytest
 
+from support.machine import PYTHON
 from support.player import AS_IN_A_CONTAINER, LINK, Player, see_a_roam_and_a_lost_node
 
 ROOT = Path(__file__).resolve().parents[2]
 FILES = "LICENSE Makefile README.md ddhcp ddhcpctl network-test packaging pyproject.toml requirements setup.py tools"
+LAUNCHER_NEEDS = "basename cmp cp dirname flock id install readlink setpriv sh stat unshare"
 FIRST_COMMANDS = """
 ./network-test net-init 2
 trap './network-test net-stop' EXIT
@@ -48,29 +51,47 @@ def type_in(clone: Path, script: str, **variables: str) -> subprocess.CompletedP
     )
 
 
-def with_build(clone: Path, script: str, command: str) -> subprocess.CompletedProcess[str]:
-    (clone / "src").symlink_to(ROOT / "src")
-    add_program(clone, "python3", f'exec "{sys.executable}" -S "$@"')
-    (clone / "tools/venv").write_text(f"#!/bin/sh\n{script}\n")
-    return type_in(clone, command)
+def add_python(clone: Path) -> None:
+    """As on Debian 12 with a second Python: only python3.15 is recent."""
+    add_program(clone, "python3", "false")
+    (clone.parent / "bin/python3.15").symlink_to(PYTHON)
 
 
-@pytest.mark.parametrize("command", ["network-test status", "ddhcp --print-config --http 8067", "ddhcpctl -C ./no top"])
-def test_a_command_that_lacks_a_library_builds_the_venv_and_runs_there(clone: Path, command: str) -> None:
-    name, _, arguments = command.partition(" ")
+def test_the_first_command_builds_the_venv_and_a_new_lock_builds_it_again(clone: Path) -> None:
     add_program(clone, "built", 'echo "$@"')
-    result = with_build(clone, f"echo Installing; install -D ../bin/built .venv/bin/{name}", f"./{command}")
-    assert (result.returncode, result.stdout) == (0, f"{arguments}\n")
-    assert f"is missing, so {clone}/.venv is built first" in result.stderr
+    build = "echo Installing; install -D ../bin/built .venv/bin/ddhcp; cp requirements/runtime.lock .venv/runtime.stamp"
+    (clone / "tools/venv").write_text(f"#!/bin/sh\n{build}\n")
+    result = type_in(clone, "./ddhcp 1; ./ddhcp 2; echo >>requirements/runtime.lock; ./ddhcp 3")
+    assert (result.returncode, result.stdout, result.stderr) == (0, "1\n2\n3\n", "Installing\n" * 2)
+
+
+@pytest.mark.parametrize("command", ["./ddhcp --version", "./network-test demo"])
+def test_a_launcher_without_a_recent_python_says_so_in_one_line(clone: Path, command: str) -> None:
+    for name in ("python3", "python3.15"):
+        add_program(clone, name, "false")
+    result = type_in(clone, command)
+    assert (result.returncode, result.stdout) == (2, "")
+    (line,) = result.stderr.splitlines()
+    assert line.startswith("ddhcp needs Python 3.15 or later; put python3.15 on the PATH")
+
+
+def test_the_package_refuses_an_older_python_in_one_line() -> None:
+    source = (ROOT / "src/ddhcp/__init__.py").read_text()
+    ast.parse(source, feature_version=(3, 8))
+    program = f"import sys; sys.version_info = (3, 14)\n{source}"
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    assert result.returncode == 1
+    (line,) = result.stderr.splitlines()
+    assert line.startswith(f"ddhcp needs Python 3.15 or later, but {sys.executable} is")
 
 
 @pytest.mark.netns
 @pytest.mark.slow
 def test_play_needs_no_privileges_no_user_namespaces_and_no_make(isolated: None, clone: Path) -> None:
     shutil.copytree(ROOT / "src", clone / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
-    add_program(clone, "python3", 'exec /usr/bin/python3 -S "$@"')
+    add_python(clone)
     programs = clone.parent / "bin"
-    for name in ("basename", "dirname", "id", "readlink", "setpriv", "sh", "stat", "touch", "unshare"):
+    for name in LAUNCHER_NEEDS.split():
         (programs / name).symlink_to(shutil.which(name))
     environment = {
         "PATH": str(programs),
@@ -80,23 +101,9 @@ def test_play_needs_no_privileges_no_user_namespaces_and_no_make(isolated: None,
         "PIP_FIND_LINKS": (ROOT / "build/wheels").as_uri(),
     }
     with Player(clone.parent / "screen", [*AS_IN_A_CONTAINER, clone / "network-test", "play"], environment) as player:
-        player.see(".venv is built first")
+        player.see("Installing into .venv")
         player.see("This mesh is simulated")
         see_a_roam_and_a_lost_node(player, player.see(LINK))
-
-
-def test_a_failed_build_names_the_command_that_repeats_it(clone: Path) -> None:
-    result = with_build(clone, "echo no network; false", "./network-test status")
-    assert result.returncode == 2
-    assert "no network" in result.stderr
-    assert f"run `tools/venv` in {clone}" in result.stderr
-
-
-def test_a_command_that_needs_no_library_builds_nothing(clone: Path) -> None:
-    (clone / ".venv/bin").mkdir(parents=True)  # left by a failed build; its Python would hide the system's packages
-    (clone / ".venv/bin/python").symlink_to(shutil.which("false"))
-    result = with_build(clone, "false", "./ddhcp --version; ./network-test --help")
-    assert (result.returncode, result.stderr) == (0, "")
 
 
 @pytest.mark.netns
@@ -104,11 +111,11 @@ def test_a_command_that_needs_no_library_builds_nothing(clone: Path) -> None:
 def test_the_first_commands_under_sudo_give_a_lease_and_leave_no_file_of_root(isolated: None, clone: Path) -> None:
     shutil.copytree(ROOT / "src", clone / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
     wheels = shutil.copytree(ROOT / "build/wheels", clone.parent / "wheels")
-    add_program(clone, "python3", 'exec /usr/bin/python3 -S "$@"')
+    add_python(clone)
     subprocess.run(["chown", "-R", "nobody:", clone.parent], check=True)
     result = type_in(clone, FIRST_COMMANDS, PIP_NO_INDEX="1", PIP_FIND_LINKS=str(wheels))
     assert result.returncode == 0, result.stdout + result.stderr
-    assert result.stderr.count(".venv is built first") == 1
+    assert result.stderr.count("Installing into .venv") == 1
     owner = pwd.getpwnam("nobody").pw_uid
     assert [path for path in clone.rglob("*") if path.lstat().st_uid != owner] == []
 

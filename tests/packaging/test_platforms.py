@@ -1,4 +1,4 @@
-"""The daemon leases an address on other processors and Pythons, on a router, and in a container's confinement."""
+"""The daemon leases an address on other processors and Pythons, and in a container's confinement."""
 
 import json
 import os
@@ -13,14 +13,13 @@ import yaml
 
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
-from support.platforms import FROM_SOURCE, MAC, ROOT, START, TIMEOUT_S, absent_modules, flags, lease, links, running
+from support.platforms import FROM_SOURCE, MAC, ROOT, TIMEOUT_S, flags, lease, links, running
 
 __all__ = ["links"]  # fixtures
 
 pytestmark = [pytest.mark.netns, pytest.mark.usefixtures("links")]
 
 DDHCP = [sys.executable, "-c", FROM_SOURCE]
-BEFORE_3_13 = "import sys; sys.version_info = (3, 12); "  # makes the daemon use ctypes for timerfd
 
 
 def lease_an_address(daemon: list[str], directory: Path) -> None:
@@ -42,36 +41,18 @@ def built(name: str) -> Path:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("processor", "emulator", "before"),
-    [("armhf", "qemu-arm-static", ""), ("armhf", "qemu-arm-static", BEFORE_3_13), ("s390x", "qemu-s390x-static", "")],
-    ids=["armhf", "armhf-ctypes", "s390x"],
-)
+@pytest.mark.parametrize(("processor", "emulator"), [("armhf", "qemu-arm-static"), ("s390x", "qemu-s390x-static")])
 @pytest.mark.repetition
-def test_other_architectures(processor: str, emulator: str, before: str, tmp_path: Path) -> None:
+def test_other_architectures(processor: str, emulator: str, tmp_path: Path) -> None:
     system = built(f"roots/{processor}")
-    python = [emulator, "-L", str(system), str(system / "usr/bin/python3")]
-    lease_an_address([*python, "-s", "-c", before + FROM_SOURCE], tmp_path)
-
-
-@pytest.mark.slow
-@pytest.mark.repetition
-def test_the_package_is_compiled_for_debian_13(tmp_path: Path) -> None:
-    command = [str(built("pythons/python3.13")), "-s", "-c", START.format(str(built("compiled")))]
-    assert run(*command, "--version").endswith("(compiled)\n")
-    lease_an_address(command, tmp_path)
+    python = [emulator, "-L", str(system), str(system / "usr/bin/python3.15")]
+    lease_an_address([*python, "-s", "-c", FROM_SOURCE], tmp_path)
 
 
 @pytest.mark.slow
 def test_a_python_without_memfd_and_pidfd(tmp_path: Path) -> None:
     remove = "import os; [vars(os).pop(name, 0) for name in ('memfd_create', 'pidfd_open', 'MFD_CLOEXEC')]; "
     lease_an_address([sys.executable, "-c", remove + FROM_SOURCE], tmp_path)
-
-
-@pytest.mark.slow
-def test_with_only_the_modules_that_the_openwrt_package_depends_on(tmp_path: Path) -> None:
-    remove = f"import sys; sys.modules.update(dict.fromkeys({absent_modules()})); "
-    lease_an_address([sys.executable, "-S", "-c", remove + FROM_SOURCE], tmp_path)
 
 
 def dnsmasq(directory: Path, *options: str) -> list[str]:

@@ -1,6 +1,5 @@
 """A daemon runs while its installed files are replaced, and does not start if its user cannot read them."""
 
-import py_compile
 import shutil
 import subprocess
 import sys
@@ -25,8 +24,6 @@ COMMANDS = (
     "reserve",
     "reload",
 )
-
-# As if Python and every library lay in root's home too.
 
 
 def command_line(site: Path, directory: Path) -> list[str]:
@@ -64,17 +61,11 @@ def test_a_user_who_cannot_read_the_installation_is_refused(tmp_path: Path) -> N
     assert f"user nobody cannot read {installed}/" in refused.stderr
 
 
-@pytest.mark.parametrize("is_bytecode", [False, True], ids=["sources", "as on OpenWrt"])
-def test_a_removed_package_is_still_imported(
-    is_bytecode: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    package = tmp_path / f"removed_{is_bytecode}"
+def test_a_removed_package_is_still_imported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    package = tmp_path / "removed_package"
     package.mkdir()
     for name, text in {"__init__.py": "from .part import VERSION", "part.py": "VERSION = 1"}.items():
         (package / name).write_text(text)
-        if is_bytecode:
-            py_compile.compile(str(package / name), f"{package / name}c")
-            (package / name).unlink()
     found = list(late_modules.late_modules(package.name, str(package)))
     monkeypatch.setattr(late_modules, "late_modules", lambda: found)
     with late_modules.KeptModules():

@@ -1,4 +1,4 @@
-"""Offline installation of the wheel with the manual's pipx and uv commands, and ``ddhcp-install``."""
+"""Offline installation with the manual's commands, the changelog's steps from 0.15, and ``ddhcp-install``."""
 
 import os
 import re
@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from support import releases
-from support.machine import PATH, Machine, NoInit, run
+from support.machine import PATH, PYTHON, Machine, NoInit, run
 from support.receivers import MailServer, WebServer
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
@@ -31,7 +31,9 @@ PROGRAMS = {
 DASHBOARD = "from ddhcp.daemon.http import service; import importlib.resources as r; "
 DASHBOARD += "print(r.files('ddhcp').joinpath('daemon/http/static/index.html').read_text()[:15])"
 UNIT = "/etc/systemd/system/ddhcp@.service"
+INSTALL = re.findall(r"^.*\buv tool install .*$", PAGE.read_text(), re.MULTILINE)[0]
 SOURCES = ("src", "packaging", "setup.py", "pyproject.toml", "README.md", "LICENSE")
+FORMER_INSTALL = "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '.[http,notify]'"  # as 0.15 said
 
 
 @pytest.fixture
@@ -49,7 +51,7 @@ def install(machine: Machine, directory: Path, command: str, **variables: str) -
     assert wheels.is_dir(), "no wheels of what ddhcp needs; make test-all fetches them"
     environment = {  # pipx, too, lets uv install where it finds it
         "HOME": "/root", "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-        "UV_PYTHON": "/usr/bin/python3", "PIPX_DEFAULT_PYTHON": "/usr/bin/python3",
+        "UV_PYTHON_SEARCH_PATH": str(PYTHON.parent), "PIPX_DEFAULT_PYTHON": str(PYTHON),
         "UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels), "UV_NO_CONFIG": "1", "UV_NO_CACHE": "1",
     }  # fmt: skip
     settings = [f"{name}={value}" for name, value in (environment | variables).items()]
@@ -60,6 +62,11 @@ def commands_under(page: str, heading: str) -> list[str]:
     """Return the blocks of commands in one section of a how-to."""
     section = PAGE.with_name(page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
     return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
+
+
+def step_from(former: str) -> str:
+    """Return the changelog's commands for a former installation."""
+    return (ROOT / "CHANGELOG.md").read_text().split(f"**From {former},**")[1].split("```")[1].removeprefix("sh")
 
 
 def make_clone(machine: Machine, checkout: Path) -> None:
@@ -77,7 +84,8 @@ def make_clone(machine: Machine, checkout: Path) -> None:
 
 
 def test_the_procedures_of_the_manual_work_after_the_installation_of_the_readme(machine: Machine) -> None:
-    (command,) = re.findall(r"^.*\bpipx install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    (command,) = re.findall(r"^.*\buv tool install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    assert command == INSTALL
     checkout = Path("/root/ddhcp")
     make_clone(machine, checkout)
     install(machine, checkout, command)
@@ -94,11 +102,16 @@ def test_the_procedures_of_the_manual_work_after_the_installation_of_the_readme(
         warnings.warn(f"systemd cannot run as init here: {problem}", stacklevel=1)
         return
     programs = str(Path(sys.executable).parent)
-    variables = {"ROOT": str(ROOT), "PATH": f"{PATH}:{programs}", "PARTNER_PROGRAMS": programs, "INSTALL": command}
+    variables = {
+        "ROOT": str(ROOT),
+        "PATH": f"{PATH}:{programs}",
+        "PARTNER_PROGRAMS": programs,
+        "INSTALL": FORMER_INSTALL,
+    }
     variables["LAST_RELEASE"] = releases.LATEST
     variables["BACKUP"], _, variables["UPGRADE"], variables["RESTART"] = commands_under("upgrade.md", "Upgrade")
-    (go_back,) = commands_under("upgrade.md", "Downgrade")
-    variables["DOWNGRADE"] = variables["UPGRADE"].replace("git pull\n", go_back)
+    (variables["DOWNGRADE"],) = commands_under("upgrade.md", "Downgrade")
+    variables["FROM_PIPX"] = step_from("pipx or a wheel")
     variables["UNINSTALL"], variables["RETIRE"], variables["PURGE"] = commands_under("install.md", "Uninstall")
     (variables["REPLACE"],) = commands_under("two-servers.md", "Replace a server")
     with closing(WebServer()) as web, closing(MailServer()) as mail:
@@ -107,18 +120,47 @@ def test_the_procedures_of_the_manual_work_after_the_installation_of_the_readme(
     assert len(web.received) == len(mail.received) == 1
 
 
+def test_a_pair_changes_from_the_former_debian_package_and_survives_a_later_purge(
+    machine: Machine, tmp_path: Path
+) -> None:
+    """Where Debian has no Python 3.15. The package is 0.15's own, built from its sources."""
+    source = releases.extract("0.15.0", tmp_path, (".",)).parent
+    build = """
+        PYTHONPATH=src python packaging/pages.py build/pages
+        uv build --wheel --no-build-isolation --offline
+        mkdir pythons; ln -s /usr/bin/python3 pythons/python3.x
+        packaging/deb dist/*.whl build/pages pythons dist
+    """
+    programs = str(Path(sys.executable).parent)
+    offline = ("PIP_NO_INDEX=1", f"PIP_FIND_LINKS={ROOT}/build/wheels", "UV_NO_CACHE=1")
+    run("env", "-C", str(source), f"PATH={programs}:{os.environ['PATH']}", *offline, "sh", "-ec", build)
+    machine.path("/root/former.deb").write_bytes((source / "dist/ddhcp_0.15.0_all.deb").read_bytes())
+    make_clone(machine, Path("/root/ddhcp"))
+    try:
+        machine.boot()
+    except NoInit as problem:
+        warnings.warn(f"systemd cannot run as init here: {problem}", stacklevel=1)
+        return
+    variables = {"ROOT": str(ROOT), "PATH": f"{PATH}:{programs}", "FROM_PACKAGE": step_from("Debian's package")}
+    install(machine, ROOT, "bash -eux tests/packaging/former_package.sh", **variables)
+
+
 def test_the_package_installs_the_compiled_build_with_http(machine: Machine) -> None:
     program = "/usr/bin/ddhcp"
     (command,) = re.findall(r"^apt install .*$", PAGE.read_text(), re.MULTILINE)
+    machine.provide_python()
     install(machine, ROOT / "dist", command)
     assert machine.run(program, "--version").endswith("(compiled)\n")
     machine.run(program, "--http", "8067", "--check-config", str(ROOT / "packaging" / "examples" / "mesh.toml"))
 
 
-@pytest.mark.parametrize("installer", ["pipx", "uv"])
-def test_ddhcp_install_sets_up_the_service(installer: str, machine: Machine) -> None:
-    (command,) = re.findall(rf"^.*\b{installer} (?:tool )?install .*\.whl.*$", PAGE.read_text(), re.MULTILINE)
-    install(machine, ROOT / "dist", command)
+def wheel_command() -> str:
+    (wheel,) = (ROOT / "dist").glob("*manylinux*.whl")
+    return f"{INSTALL.removesuffix('.')}{shlex.quote(str(wheel))}"
+
+
+def test_ddhcp_install_sets_up_the_service(machine: Machine) -> None:
+    install(machine, Path("/"), wheel_command())
 
     programs = machine.path("/usr/local/bin")
     assert {path.name for path in programs.iterdir()} >= PROGRAMS
@@ -146,8 +188,20 @@ def test_ddhcp_install_sets_up_the_service(installer: str, machine: Machine) -> 
 @pytest.mark.repetition
 def test_ddhcp_install_rejects_programs_that_the_service_cannot_read(machine: Machine) -> None:
     """The service user cannot read other users' home directories."""
-    (command,) = re.findall(r"\buv tool install .*\.whl.*$", PAGE.read_text(), re.MULTILINE)
-    install(machine, ROOT / "dist", command, UV_TOOL_DIR="/root/tools", UV_TOOL_BIN_DIR="/usr/local/bin")
+    install(machine, Path("/"), wheel_command(), UV_TOOL_DIR="/root/tools")
     said = machine.run("sh", "-c", "! /usr/local/bin/ddhcp-install 2>&1")
     assert "user ddhcp, who cannot access /root; install ddhcp elsewhere" in said
     assert not machine.path(UNIT).exists()
+
+
+def test_a_python_behind_a_link_in_a_home_is_refused_with_a_cure_that_works(machine: Machine) -> None:
+    """The first installation is from a repository's URL."""
+    make_clone(machine, Path("/root/ddhcp"))
+    machine.path("/root/python").symlink_to(PYTHON.parents[1])
+    command = f"{INSTALL.removesuffix('.')}git+file:///root/origin"
+    install(machine, Path("/"), command, UV_PYTHON_SEARCH_PATH="/root/python/bin")
+    said = machine.run("sh", "-c", "! /usr/local/bin/ddhcp-install 2>&1")
+    assert said.endswith(f"cannot access /root; repeat the installation with -p {PYTHON}\n")
+    install(machine, Path("/"), command.replace("-p 3.15", f"-p {PYTHON}"))
+    machine.run("/usr/local/bin/ddhcp-install")
+    machine.run("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/usr/local/bin/ddhcp", "--version")

@@ -22,6 +22,7 @@ BOOT_POLL_S = 0.1
 CGROUP_PATIENCE_S = 5
 NO_INIT = 125
 PATH = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{ROOT}/build/programs/bin"
+PYTHON = Path(sys.executable).resolve()  # the machines' users cannot follow a link through a home
 NSPAWN = (
     "systemd-nspawn", "--boot", "--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off",
     "--timezone=off", "--console=pipe", "--capability=CAP_NET_ADMIN,CAP_SYS_ADMIN", "--system-call-filter=@mount",
@@ -33,19 +34,19 @@ class NoInit(Exception):
 
 
 class Machine:
-    """An overlay over ``/`` in a new ``directory``. Until it is booted, commands run in it as in a chroot.
+    """An overlay over ``system`` in a new ``directory``. Until it is booted, commands run in it as in a chroot.
 
     ``services``: those that may start at boot, beside ddhcp.
     """
 
-    def __init__(self, directory: Path, services: tuple[str, ...] = ()) -> None:
+    def __init__(self, directory: Path, services: tuple[str, ...] = (), system: Path = Path("/")) -> None:
         self._own_services = ("ddhcp@", *services)
         run("mount", "-t", "tmpfs", "tmpfs", str(directory))
         self.root = directory / "root"
         self.changes = directory / "upper"
         for name in ("upper", "work", "root"):
             (directory / name).mkdir()
-        layers = f"lowerdir=/,upperdir={directory}/upper,workdir={directory}/work"
+        layers = f"lowerdir={system},upperdir={directory}/upper,workdir={directory}/work"
         run("mount", "-t", "overlay", "overlay", "-o", layers, str(self.root))
         for name in ("var/lib/ddhcp", "etc/ddhcp"):
             run("rm", "-rf", str(self.root / name))
@@ -73,6 +74,14 @@ class Machine:
     def show(self, directory: Path) -> None:
         """Expose a host directory at the same path in the overlay, until it is booted."""
         self._mount("--rbind", str(directory), str(directory).lstrip("/"))
+
+    def provide_python(self) -> None:
+        """Let the tests' interpreter stand in for Debian's package python3.15, if the machine lacks that."""
+        if not self.path("/usr/bin/python3.15").exists():
+            self.path("/usr/bin/python3.15").symlink_to(PYTHON)
+            with self.path("/var/lib/dpkg/status").open("a") as status:
+                status.write("Package: python3.15\nStatus: install ok installed\nArchitecture: all\nVersion: 3.15\n")
+                status.write("Maintainer: none\nDescription: stand-in\n\n")
 
     def command(self, *command: str) -> list[str]:
         """Wrap a command so that it runs in the overlay."""
@@ -224,6 +233,7 @@ def _in_cgroups(arguments: list[str]) -> None:
 
 def main(directory: str, programs: str, script: str) -> int:
     machine = Machine(Path(directory))
+    machine.provide_python()
     run("cp", "--archive", f"{programs}/.", str(machine.path("/usr/local/sbin")))
     try:
         machine.boot()

@@ -1,8 +1,7 @@
-"""Running the daemon under another Python, or with only the modules of OpenWrt's package."""
+"""Running the daemon under another Python."""
 
 import os
 import random
-import re
 import subprocess
 import time
 from collections.abc import Iterator
@@ -14,31 +13,13 @@ import pytest
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
-from support.openwrt import RECIPE
 from support.seeds import new_mac
 
-# The modules that OpenWrt splits off python3-light, by package (lang/python/python3/files in its packages feed).
-SPLIT = {
-    "asyncio": "asyncio", "codecs": "unicodedata", "ctypes": "ctypes _ctypes", "dbm": "dbm", "email": "email",
-    "decimal": "decimal _decimal", "logging": "logging", "lzma": "lzma _lzma", "multiprocessing": "multiprocessing",
-    "ncurses": "curses", "openssl": "_ssl _hashlib", "pydoc": "pydoc doctest", "readline": "readline",
-    "sqlite3": "sqlite3 _sqlite3", "unittest": "unittest", "urllib": "urllib", "uuid": "uuid", "xml": "xml xmlrpc",
-}  # fmt: skip
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 240  # emulated, and byte-compiled at its first start
 START = "import sys; sys.path.insert(0, {!r}); from ddhcp.daemon.main import main; sys.exit(main())"
 FROM_SOURCE = START.format(str(ROOT / "src"))
 MAC = "02:00:00:00:00:77"
-
-
-def recipe_words(variable: str) -> list[str]:
-    return re.findall(rf"^ *{variable}:=(.*)$", (RECIPE / "Makefile").read_text(), re.MULTILINE)[0].split()
-
-
-def absent_modules() -> list[str]:
-    """Return the standard modules that a router lacks after installing the package."""
-    depends = recipe_words("DEPENDS")
-    return [name for package, names in SPLIT.items() if f"+python3-{package}" not in depends for name in names.split()]
 
 
 @pytest.fixture

@@ -26,7 +26,6 @@ _PACKAGES = {
     "etcd": "etcd-server",
     "git": "git",
     "ip": "iproute2",
-    "lua5.1": "lua5.1",
     "openssl": "openssl",
     "radvd": "radvd",
     "setpriv": "util-linux",

@@ -2,8 +2,6 @@
 
 from collections.abc import Sequence
 
-from .optional_dependencies import install_hint
-
 
 class StartError(Exception):
     """The daemon cannot start (exit status 2). The message is one line with cause and remedy."""
@@ -17,9 +15,4 @@ class SettingsError(StartError):
         self.lines = tuple(lines)
 
 
-START_FAILURES = (StartError, OSError, ModuleNotFoundError)  # reported in words, without a traceback
-
-
-def failure_text(error: Exception) -> str:
-    """Return the message for one of ``START_FAILURES``."""
-    return install_hint(error) if isinstance(error, ModuleNotFoundError) else str(error)
+START_FAILURES = (StartError, OSError)  # reported in words, without a traceback

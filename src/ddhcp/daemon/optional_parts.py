@@ -7,7 +7,6 @@ settings, and build a part if it has become necessary.
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from ..core import Node
 from ..settings import Settings, schema
@@ -27,15 +26,16 @@ from .runtime.exception_guard import Callback
 from .runtime.guarded_node import GuardedNode
 from .runtime.timed_parts import TimedParts
 from .shared_config.manager import ConfigManager
-
-if TYPE_CHECKING:  # optional components are imported on first use
-    from .alerts.new_devices import NewDevices
-    from .alerts.service import Alerts
-    from .http.access import Access
-    from .http.service import HttpServer
-    from .links.dhcp6.prefix_routes import PrefixRoutes
-    from .names.config import NamesConfig
-    from .names.service import NameService
+lazy from ..settings.listen_address import parse_listen
+lazy from .alerts.new_devices import NewDevices
+lazy from .alerts.service import Alerts
+lazy from .http.access import Access
+lazy from .http.own_names import OwnNames
+lazy from .http.service import HttpServer
+lazy from .links.dhcp6.prefix_routes import PrefixRoutes
+lazy from .links.dhcp6.route_table import RouteTable
+lazy from .names.config import NamesConfig
+lazy from .names.service import NameService
 
 
 @dataclass(eq=False, repr=False)
@@ -56,13 +56,15 @@ class OptionalParts:
     timed: TimedParts
     watch: Callable[[int, Callback], None]
 
-    request_queue: RequestQueue | None = None
-    names: NameService | None = None
-    routes: PrefixRoutes | None = None
-    access: Access | None = None
-    _http: HttpServer | None = None
-    _alerts: Alerts | None = None
-    _new_devices: NewDevices | None = None
+    def __post_init__(self) -> None:
+        # Not fields, since a dataclass would import the types of those.
+        self.request_queue: RequestQueue | None = None
+        self.names: NameService | None = None
+        self.routes: PrefixRoutes | None = None
+        self.access: Access | None = None
+        self._http: HttpServer | None = None
+        self._alerts: Alerts | None = None
+        self._new_devices: NewDevices | None = None
 
     def start(self) -> None:
         """Start the parts that the settings ask for, once the node is restored."""
@@ -79,9 +81,6 @@ class OptionalParts:
 
     def route_prefixes(self) -> None:
         """Keep kernel routes to delegated prefixes."""
-        from .links.dhcp6.prefix_routes import PrefixRoutes
-        from .links.dhcp6.route_table import RouteTable
-
         node = self.node
         routes = PrefixRoutes(RouteTable(), node.lease_at, lambda: node.config.policy, self.log)
         self.routes = self.links.prefix_routes = routes
@@ -100,10 +99,6 @@ class OptionalParts:
 
     def open_http(self, settings: Settings, access: Access) -> None:
         """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
-        from ..settings.listen_address import parse_listen
-        from .http.own_names import OwnNames
-        from .http.service import HttpServer
-
         listen = parse_listen(settings[schema.HTTP_LISTEN] or "")
         own_names = OwnNames(
             settings[schema.HTTP_NAMES], lambda: self.config.effective.settings, access.certificate_names
@@ -117,8 +112,6 @@ class OptionalParts:
 
     def open_names(self, config: NamesConfig) -> None:
         """Start publishing the clients' host names. Raises :class:`~ddhcp.console.errors.StartError`."""
-        from .names.service import NameService
-
         self.effect_runner.listeners.append(self.name_exchange.leases.note_hook)
         self.names = NameService(
             config, self.node, self.name_exchange, store=self.store.path, request_queue=self._open_request_queue(),
@@ -129,8 +122,6 @@ class OptionalParts:
     def configure_names(self, settings: Settings) -> None:
         """Apply the settings for host names."""
         if self.names is None and publishes_names(settings):
-            from .names.config import NamesConfig
-
             self.open_names(NamesConfig())
         if self.names is not None:
             self.names.configure(settings)
@@ -144,8 +135,6 @@ class OptionalParts:
     def configure_alerts(self, settings: Settings) -> None:
         """Apply the settings for alerts."""
         if self._alerts is None and schema.wants_alerts(settings):
-            from .alerts.service import Alerts
-
             health = self.api.health
             background = self.config.runtime.background
             dashboard = self.api.cluster.evidence.dashboard
@@ -163,8 +152,6 @@ class OptionalParts:
         path = self.store.path and stored_files.DEVICES.beside(self.store.path)
         is_wanted = settings[schema.NEW_DEVICES] or "new-device" in settings[schema.HOOK_EVENTS]
         if self._new_devices is None and self._alerts is not None and is_wanted:
-            from .alerts.new_devices import NewDevices
-
             self._new_devices = NewDevices(
                 self.node, self.api.cluster.evidence, self._alerts, self.config.runtime.background, path, boot_time
             )

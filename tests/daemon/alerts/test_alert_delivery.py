@@ -3,7 +3,6 @@
 import socket
 import ssl
 from contextlib import closing
-from pathlib import Path
 from urllib.parse import quote
 
 import pytest
@@ -27,18 +26,6 @@ from support.certificates import make_certificate
 from support.receivers import PASSWORD, MailServer, WebServer
 
 MESSAGE = Message("[ddhcp] Küche: Test", "<b>cellar</b> said [Errno 28] No space", "warning")
-UNPACKED = Path(__file__).resolve().parents[3] / "build/programs/root"
-
-
-@pytest.fixture(params=["locked", pytest.param("Debian's", marks=pytest.mark.slow)])
-def each_apprise(request, isolated, tmp_path, monkeypatch):
-    """Give the sending process one version of Apprise, and no route to a public service."""
-    if request.param == "Debian's":
-        places = [root / "usr/lib/python3/dist-packages/apprise" for root in (UNPACKED, Path("/"))]
-        found = next(filter(Path.exists, places), None)
-        assert found, "run `tools/unpack slow` first"
-        (tmp_path / "apprise").symlink_to(found)
-        monkeypatch.syspath_prepend(tmp_path)
 
 
 @pytest.mark.slow
@@ -65,7 +52,7 @@ def test_each_destination_gets_the_message_or_has_its_own_error():
 
 
 @pytest.mark.netns
-def test_a_message_counts_as_sent_only_if_it_reached_the_named_host(each_apprise):
+def test_a_message_counts_as_sent_only_if_it_reached_the_named_host(isolated):
     with closing(WebServer()) as web, closing(MailServer()) as mail:
         expected = {
             **{f"http://{web.address}/moved/{status}": REDIRECTED for status in (301, 302, 303)},
@@ -87,7 +74,7 @@ def test_a_message_counts_as_sent_only_if_it_reached_the_named_host(each_apprise
 
 @pytest.mark.netns
 @pytest.mark.slow
-def test_matrix_follows_the_redirected_lookup_of_its_server_and_logs_out(each_apprise, tmp_path, monkeypatch):
+def test_matrix_follows_the_redirected_lookup_of_its_server_and_logs_out(isolated, tmp_path, monkeypatch):
     certificate, key = make_certificate(tmp_path)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(certificate, key)
@@ -108,7 +95,7 @@ def test_matrix_follows_the_redirected_lookup_of_its_server_and_logs_out(each_ap
 
 @pytest.mark.netns
 @pytest.mark.slow
-def test_a_message_that_may_have_arrived_is_told_from_one_that_has_not(each_apprise):
+def test_a_message_that_may_have_arrived_is_told_from_one_that_has_not(isolated):
     with closing(WebServer()) as web, closing(MailServer()) as mail, socket.create_server(("127.0.0.1", 0)) as mute:
         expected = {
             f"{mail.url}&to=nobody@example.org,admin@example.org": f"{PARTLY_SENT} (SMTP status 550)",
@@ -120,13 +107,13 @@ def test_a_message_that_may_have_arrived_is_told_from_one_that_has_not(each_appr
         copied = (f"{mail.url}&to=admin@example.org&cc=nobody@example.org", MESSAGE)
         *errors, error_of_copy = deliver([*((url, MESSAGE) for url in expected), copied])
     assert errors == list(expected.values())
-    assert error_of_copy in ("", f"{PARTLY_SENT} (SMTP status 550)")  # Apprise 1.2 does not notice
+    assert error_of_copy == f"{PARTLY_SENT} (SMTP status 550)"
     assert len(mail.received) == 2
 
 
 @pytest.mark.netns
 @pytest.mark.slow
-def test_a_message_that_is_too_long_for_its_service_arrives_in_parts(each_apprise):
+def test_a_message_that_is_too_long_for_its_service_arrives_in_parts(isolated):
     words = [f"word{number}" for number in range(1000)]
     with closing(WebServer()) as web:
         assert deliver([(f"mmost://{web.address}/token", MESSAGE._replace(body=" ".join(words)))]) == [""]
@@ -156,7 +143,7 @@ def test_the_public_ntfy_service_can_be_chosen_on_purpose():
 
 @pytest.mark.netns
 @pytest.mark.slow
-def test_mail_and_chat_over_tls_trust_what_the_system_trusts(each_apprise, tmp_path, monkeypatch):
+def test_mail_and_chat_over_tls_trust_what_the_system_trusts(isolated, tmp_path, monkeypatch):
     certificate, key = make_certificate(tmp_path)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(certificate, key)

@@ -1,11 +1,10 @@
 """A router with the wiring, the bridge filters and the firewall zones of Gluon 2025.1 on batman-adv."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 from .radio import NEXT_NODE, NEXT_NODE_MAC, Air, Router
 
-_ZONES = {"mesh": "br-client", "loc_client": "local-node"}
 _MLD = "icmpv6 type { mld-listener-query, mld-listener-report, mld-listener-done, mld2-listener-report }"
 _FILTERS = f"""
 table bridge gluon {{
@@ -35,7 +34,7 @@ table inet gluon {{
     chain packages {{ }}
     chain zones {{
         type filter hook input priority 0
-        iifname != {{ {", ".join(_ZONES.values())} }} accept
+        iifname != {{ br-client, local-node }} accept
         ct state established,related accept
         meta l4proto ipv6-icmp accept
         jump packages
@@ -52,6 +51,15 @@ _MULTICAST_RULES = (
     "MULTICAST_OUT -p IPv4 --ip-protocol udp --ip-destination-port 67 -j RETURN",
     "MULTICAST_OUT -p IPv6 --ip6-protocol ipv6-icmp --ip6-icmp-type ! echo-request -j RETURN",
 )
+# ddhcpd uses the first group, ddhcp both.
+PEER_MULTICASTS = [
+    f"MULTICAST_OUT -p IPv6 --ip6-protocol udp --ip6-destination {group} --ip6-destination-port 1234 -j RETURN"
+    for group in ("ff02::1234", "ff02::1235")
+]
+_SERVER_PORTS = """
+add rule inet gluon packages iifname br-client ip6 saddr fe80::/10 udp dport 1234-1235 accept
+add rule inet gluon packages iifname { br-client, local-node } meta nfproto ipv4 udp dport 67 accept
+"""
 
 
 class GluonRouter(Router):
@@ -79,17 +87,10 @@ class GluonRouter(Router):
         """Append the rules of a file in ``/lib/gluon/ebtables``."""
         self.run("\n".join(f"ebtables-legacy -t filter -A {rule}" for rule in rules))
 
-    def add_firewall_rules(self, rules: Iterable[Mapping[str, str]]) -> None:
-        """Apply sections ``rule`` of ``/etc/config/firewall``, each given by its options."""
-        self.run("nft '{}'".format("\n".join(f"add rule inet gluon packages {_as_nft(rule)}" for rule in rules)))
+    def open_firewall(self) -> None:
+        """Accept the datagrams of clients and of other servers."""
+        self.run(f"nft '{_SERVER_PORTS}'")
 
     def rejected(self) -> int:
         """Return how many UDP datagrams the firewall has rejected."""
         return int(re.findall(r"counter packets (\d+)", self.run("nft list chain inet gluon zones"))[0])
-
-
-def _as_nft(rule: Mapping[str, str]) -> str:
-    family = rule["family"]
-    source = f"{'ip6' if family == 'ipv6' else 'ip'} saddr {rule['src_ip']}" if "src_ip" in rule else ""
-    ports = f"{rule['proto']} dport {rule['dest_port']}"
-    return f"iifname {_ZONES[rule['src']]} meta nfproto {family} {source} {ports} {rule['target'].lower()}"

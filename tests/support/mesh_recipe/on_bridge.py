@@ -13,7 +13,7 @@ _MOUNTS = (
     f"--bind-ro={ROOT}/src:/opt/source",
     f"--bind-ro={sysconfig.get_path('purelib')}:/opt/libraries",
 )
-_LAUNCHER = """#!/usr/bin/python3
+_LAUNCHER = """#!/usr/bin/python3.15
 import sys
 sys.path[:0] = ["/opt/source", "/opt/libraries"]
 from ddhcp.{}.main import main
@@ -31,6 +31,7 @@ _BAT0 = "ip link add bat0 link eth1 type macvlan mode passthru; ip link set eth1
 class BridgedNode(Node):
     def _install(self) -> None:
         machine = self.machine
+        machine.provide_python()
         debian.add_program(machine, "/usr/sbin/batctl", "#!/bin/sh\n")
         debian.add_program(machine, "/usr/bin/ddhcp", _LAUNCHER.format("daemon"))
         debian.add_program(machine, "/usr/bin/ddhcpctl", _LAUNCHER.format("ctl"))

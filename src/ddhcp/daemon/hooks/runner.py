@@ -13,7 +13,8 @@ import signal
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, BinaryIO
+from typing import BinaryIO
+lazy import subprocess
 
 from ...console.errors import StartError
 from ...settings.hook_events import EVENTS, IPV6_CALLS
@@ -23,8 +24,7 @@ from ..logs.event_log import EventLog
 from .command import build_argv
 from .queue import LOW_PRIORITY, Call, HookQueue
 
-if TYPE_CHECKING:
-    import subprocess
+type _Process = subprocess.Popen[bytes]  # an alias, or the dataclass would import the module
 
 MAX_RUNNING = 8  # hooks at once
 MAX_RUNNING_LOW_PRIORITY = 2  # limit for calls that any host can trigger
@@ -40,7 +40,7 @@ _ARGUMENT_NAMES = ("event", "address", "mac", "duid")  # only calls about DHCPv6
 class _Running:
     """A running hook process. ``until``: the boot time at which it is killed."""
 
-    process: subprocess.Popen[bytes]
+    process: _Process
     until: float
     is_low_priority: bool
 
@@ -114,8 +114,6 @@ class Hooks:
 
     def _start(self, command: list[str], call: Call) -> int | None:
         """Spawn a hook and return its process descriptor, or None on failure."""
-        import subprocess  # lazy: most daemons have no hook
-
         try:
             with _input(call.document) as document:
                 process = subprocess.Popen(

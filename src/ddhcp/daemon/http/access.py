@@ -13,6 +13,7 @@ from ...settings import Setting, Settings, schema
 from ...settings.listen_address import ListenAddress, parse_listen
 from .tokens import UNNAMED, Tokens, name_of, read_tokens
 from .watched_files import Watched
+lazy from .tls import certificate_names, server_context
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -122,8 +123,6 @@ def _tokens_in(path: str | None) -> Watched[Tokens] | None:
 def _names_in(cert_file: str | None) -> Watched[list[str]] | None:
     if cert_file is None:
         return None
-    from .tls import certificate_names
-
     return Watched(partial(certificate_names, cert_file), [cert_file])
 
 
@@ -132,8 +131,6 @@ def load_tls(settings: Settings) -> Watched[SSLContext] | None:
     cert_file = settings[schema.HTTP_CERT_FILE]
     if cert_file is None:
         return None
-    from .tls import server_context  # lazy: Python may be built without ssl
-
     key_file = settings[schema.HTTP_KEY_FILE] or cert_file
     return Watched(partial(server_context, cert_file, key_file), [cert_file, key_file])
 

@@ -1,8 +1,6 @@
 # The first of three machines, with the package, the swarm's key, and an etcd of one member.
 if [ -d /run/systemd/system ]; then
     dpkg --install --no-triggers "$ROOT"/dist/ddhcp_*_all.deb
-    unpacked=$ROOT/build/programs/root/usr/lib/python3 # etcd3gw
-    [ ! -d "$unpacked" ] || cp -r "$unpacked" /usr/lib
 fi
 ip link set lan0 name br-client
 ip address add 10.0.0.1/16 dev br-client
