@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core.policy import Limits, Policy
-from ddhcp.core.state.decision_log import KEPT_PER_CLIENT, MAX_CLIENTS, Decision, Decisions
+from ddhcp.core.state.decision_log import FEW_REQUESTS, KEPT_PER_CLIENT, MAX_CLIENTS, Decision, Decisions, HeardRequest
 from ddhcp.core.state.limits import MAX_BUCKETS, RateLimiter
 from support.segment import Segment, discover
 
@@ -58,6 +58,15 @@ def test_visitors_that_have_left_do_not_fill_the_tables() -> None:
         decisions.note(key, 60 * minute, "REQUEST", "granted", lease_s=300)
     assert len(limiter) < MAX_BUCKETS / 10
     assert len(decisions) <= MAX_CLIENTS / 2
+
+
+def test_a_last_request_is_kept_for_an_hour_or_while_its_client_has_a_lease() -> None:
+    decisions, clients = Decisions(), [minute.to_bytes(16) for minute in range(4 * FEW_REQUESTS)]
+    for minute, client in enumerate(clients):
+        decisions.note_request(client, HeardRequest(b"", "eth0", False, 60 * minute), clients[0].__eq__)
+    kept = set(filter(decisions.request_of, clients))
+    assert {clients[0], *clients[-60:]} <= kept
+    assert FEW_REQUESTS / 2 < len(kept) < 1.5 * FEW_REQUESTS
 
 
 def test_the_latest_decisions_are_kept_per_client() -> None:
