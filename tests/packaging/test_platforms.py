@@ -4,16 +4,21 @@ import json
 import os
 import re
 import shutil
+import sqlite3
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 import yaml
 
+from ddhcp.core.effects import SaveLease
+from ddhcp.core.records import StoredLease
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
 from support.platforms import FROM_SOURCE, MAC, ROOT, TIMEOUT_S, flags, lease, links, running
+from support.stores import add_old_periods, committed, count_periods
 
 __all__ = ["links"]  # fixtures
 
@@ -81,6 +86,37 @@ def test_a_port_that_cannot_be_shared_is_refused_with_advice(other: str, tmp_pat
         result = subprocess.run(second, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert result.returncode == 2
     assert re.search("port 67 is taken.*bind-dynamic", result.stderr)
+
+
+def writable_mounts(name: str) -> list[str]:
+    """Return where a container's file lets it write."""
+    *_, document = yaml.safe_load_all((ROOT / "packaging/container" / name).read_text())
+    if "services" in document:
+        service = document["services"]["ddhcp"]
+        return service["tmpfs"] + [each.split(":")[1] for each in service["volumes"] if not each.endswith(":ro")]
+    (container,) = document["spec"]["template"]["spec"]["containers"]
+    return [mount["mountPath"] for mount in container["volumeMounts"] if not mount.get("readOnly")]
+
+
+@pytest.mark.slow
+def test_the_store_needs_only_the_mounts_that_the_containers_declare(tmp_path: Path) -> None:
+    """Podman would add a /tmp. Here, only the stand-in for the two mounts can be written."""
+    assert {*writable_mounts("compose.yaml")} == {*writable_mounts("daemonset.yaml")} == {"/run", "/var/lib/ddhcp"}
+    store = tmp_path / "leases.sqlite"
+    add_old_periods(store, 2000)
+    committed(store, *(SaveLease(StoredLease(n, bytes(200), bytes(16), "released", 0)) for n in range(1200)))
+    with closing(sqlite3.connect(store)) as db, db:  # as if the clock was set, so that one statement changes all leases
+        db.execute("update clock set wall_minus_boot = wall_minus_boot - 100")
+    (settings := tmp_path / "ddhcp.toml").write_text('store.history = "1d"')
+    script = """
+        mount --bind "$0" "$0"
+        for each in /var/tmp /tmp; do mount --rbind $each $each; mount -o remount,bind,ro $each; done
+        mount -o remount,bind,ro /; cd /; unset TMPDIR SQLITE_TMPDIR; exec "$@"
+    """
+    confined = ["unshare", "--mount", "sh", "-ec", script, str(tmp_path)]
+    with running([*confined, *DDHCP, *flags(tmp_path), "-F", str(settings)], tmp_path / "log"):
+        lease()
+        wait_until(lambda: count_periods(store) <= 1, TIMEOUT_S, "the deletion of the old periods")
 
 
 @pytest.mark.slow

@@ -157,7 +157,7 @@ class FakeDisk(MemoryStore):
     """A store that records commits, and blocks or fails on demand."""
 
     def __init__(self) -> None:
-        self.is_full = False
+        self.is_full = self.is_pruning = False
         self.history_loss = None
         self.is_new = False
         self.may_write = threading.Event()

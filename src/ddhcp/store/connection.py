@@ -1,0 +1,12 @@
+"""Open SQLite databases so that they need no directory but their own."""
+
+import sqlite3
+from pathlib import Path
+from typing import Any
+
+
+def connect(database: Path | str, **options: Any) -> sqlite3.Connection:
+    """Like :func:`sqlite3.connect`, but without temporary files, for which a read-only container has no place."""
+    db: sqlite3.Connection = sqlite3.connect(database, **options)
+    db.execute("pragma temp_store = memory")
+    return db
