@@ -31,6 +31,17 @@ def test_the_choice_of_another_server_outlasts_a_new_discover(address: int, now:
     assert decisions.selections.of(CLIENT).has_asked_other(address, now) is has_asked
 
 
+@pytest.mark.parametrize(("message", "is_still_told"), [("REQUEST", True), ("DISCOVER", False), ("RELEASE", False)])
+def test_a_client_is_told_to_move_until_it_stops_requesting(message: str, is_still_told: bool) -> None:
+    decisions = Decisions()
+    decisions.note(CLIENT, 0.0, "REQUEST", "refused", "", 5)
+    selection = decisions.selections.of(CLIENT)
+    selection.is_told_to_move = selection.is_left_to_partner = True
+    decisions.note(CLIENT, 1.0, message, "asking", "", 6)
+    assert selection.is_told_to_move is is_still_told
+    assert not selection.is_left_to_partner
+
+
 def test_the_table_of_selections_is_limited() -> None:
     decisions = Decisions()
     for number in range(MAX_CLIENTS + 1):
