@@ -13,6 +13,7 @@ from ddhcp.core import events as e
 from ddhcp.ctl import main as ctl
 from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.control_socket import classic_output
+from ddhcp.daemon.control_socket.server import error_response
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.history.query import History
 from ddhcp.daemon.history.recorder import HistoryRecorder
@@ -98,7 +99,7 @@ class Server:
         try:
             return json.dumps(self.ask(**request.arguments)).encode() + b"\n"
         except ValueError as error:
-            return f"error: {error}\n".encode()
+            return error_response(error)
 
     def ctl(self, *arguments, status=0):
         """Run ddhcpctl two seconds from now, when peers are asked anew. Returns its output, or its error."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.api.arguments import AmbiguousSubject
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from support.api_host import CONFIG, client, lease
@@ -43,5 +43,5 @@ def test_a_device_that_never_had_an_address_is_explained_by_its_name() -> None:
     assert "denies" in cluster.run(0, "explain", subject="camera")["because"][0]
     assert [row["name"] for row in cluster.run(0, "reservations")["denied"]] == [None, "Camera"]
     discover(cluster, 1, b"camera")
-    with pytest.raises(RequestError, match="2 devices are called"):
+    with pytest.raises(AmbiguousSubject, match="2 devices are called"):
         cluster.run(0, "explain", subject="camera")

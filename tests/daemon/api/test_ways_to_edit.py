@@ -10,6 +10,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 
+from ddhcp.control_protocol.name_lookup import without_guests
 from ddhcp.daemon.api.forms.fields import FORMS
 from ddhcp.daemon.links import interfaces
 from ddhcp.dhcp.constants import OPT_HOSTNAME
@@ -17,7 +18,7 @@ from ddhcp.settings.render import example_value
 from ddhcp.settings.value_types import toml
 from support.cluster import reload
 from support.kea_client import LAN_ID, kea  # noqa: F401
-from support.lived_in.network import GUESTS, HOME, PREFIX, newcomer
+from support.lived_in.network import GUESTS, HOME, PREFIX, Device, newcomer
 from support.lived_in.virtual import LivedInLan
 
 MAC = "02:00:5e:10:00:77"
@@ -143,6 +144,15 @@ def test_a_device_gets_a_name_without_a_fixed_address(network, attic):
     residents.renew([residents.devices["laptop"]])
     assert residents.acks["laptop"].options[OPT_HOSTNAME] == b"study"
     assert [row["address"] for row in attic.ask("reservations")["shared"] if row["name"] == "study"] == [None]
+
+
+def test_a_hosts_lease_in_a_second_vlan_is_no_container(network, attic):
+    at_home, as_guest = (Device("router", 210, link, client_id=link.encode()) for link in (HOME, GUESTS))
+    addresses = [network.residents.boot(each) for each in (at_home, as_guest)]
+    attic.ask("reserve-host", mac=at_home.mac.hex(":"), address=addresses[0], name="gate")
+    leases = [row for row in attic.json("leases")["clients"] if row["address"] in addresses]
+    assert without_guests(leases) == leases
+    assert [row["hostname"] for row in leases] == ["gate", "gate"]
 
 
 def test_the_listed_broadcast_address_is_that_of_the_replies(network, attic):
