@@ -29,8 +29,8 @@ LAYERS = {
     ),
     "ddhcp.daemon": (
         "logs process runtime hooks links registry host_names effect_runner shared_config core_config left_behind "
-        "config_review kept_defaults cluster rows reply_details health api history alerts names http control_socket "
-        "usage cli"
+        "dropped_relays config_review kept_defaults cluster rows reply_details health api history alerts names http "
+        "control_socket usage cli"
     ),
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.

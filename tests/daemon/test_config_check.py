@@ -202,3 +202,23 @@ def test_client_interfaces_that_do_not_fit_the_pool(pool, addresses, reported):
     found = network_mismatches(config, clients, len(clients))
     assert len(found) == len(reported)
     assert all(found[at].text.endswith(text) for at, text in enumerate(reported))
+
+
+SUBNET = '[[subnet]]\nnetwork = "198.18.5.0/24"\n'
+STRAY = '[[reservation]]\nmac = "02:00:00:00:00:01"\naddress = "198.18.6.9"\n'
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        (SUBNET + STRAY, "f.toml:3: reservation[1]: host 02:00:00:00:00:01: 198.18.6.9 is in no subnet"),
+        ("store.history = 7", "f.toml:1: store.history"),
+        ('client-interfaces = ["absent0"]\n' + SUBNET + STRAY, None),
+        ('dhcp.ranges = "198.18.6.100-198.18.6.199"\n' + SUBNET + STRAY, None),
+        (STRAY, None),
+    ],
+)
+def test_a_file_of_shared_settings_is_checked_as_apply_does(check, text, error):
+    status, output = check(text)
+    assert status == (2 if error else 0)
+    assert (error or "") in output

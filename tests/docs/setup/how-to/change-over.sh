@@ -7,7 +7,9 @@ else
     mkdir -p /etc/ddhcp
 fi
 . "$ROOT/tests/docs/pair.sh"
-mkdir -p /run/ddhcp/dnsmasq /var/lib/misc
+mkdir -p /run/ddhcp/dnsmasq /var/lib/misc /etc/kea
+echo '{"Dhcp4": {"subnet4": [{"id": 7, "subnet": "192.168.1.0/24"}]}}' >/etc/kea/kea-dhcp4.conf
+echo '{"Dhcp6": {}}' >/etc/kea/kea-dhcp6.conf
 mount -t tmpfs tmpfs /var/lib/misc
 cat >/etc/dnsmasq.conf <<'END'
 port=0

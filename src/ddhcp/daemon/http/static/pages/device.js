@@ -13,6 +13,8 @@ const MAX_PAST = 200;
 const MAX_SUBJECTS = 5; // by which a device's reservations are looked up
 const LEVELS = { reserved: "fixed", leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning", refused: "warning" };
 
+export const portName = (row) => plain(row.remote_id ? `${row.circuit_id ?? "any"} of ${row.remote_id}` : row.circuit_id ?? "");
+
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
 
 // The API calls a device without a lease "reserved" even if it has only a name or options.
@@ -172,7 +174,7 @@ function Lease({ lease, options }) {
         </div>
       </div>
       <${Facts} rows=${[
-        ["Until", until(lease)], ["From server", node && plain(node)],
+        ["Until", until(lease)], ["From server", node && plain(node)], ["Switch port", portName(lease) || null],
         ["Router", listed(options?.routers)], ["DNS servers", listed(options?.dns_servers)],
       ]} />
       ${options && html`
@@ -223,7 +225,7 @@ function Decision({ ago_s: ago, message, address, outcome, times, why }) {
 
 function PastLease(row) {
   const end = row.ended_at ? `to ${dateAndTime(row.ended_at)}` : `last renewed ${dateAndTime(row.heard_at)}`;
-  const port = [row.remote_id, row.circuit_id].filter(Boolean).join(" ");
+  const port = portName(row);
   const holder = row.mac ?? row.duid;
   return html`
     <li>

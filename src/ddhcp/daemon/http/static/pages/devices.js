@@ -8,7 +8,7 @@ import { editEntry } from "../forms.js";
 import { Action, Button, Empty, Head, Loading, Panel, Pill, ShowMore, showNotice, SortHeadings } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useEffect, useLayoutEffect, useState } from "../view.js";
-import { deny, deviceName, History, lastSeen, reserve, State } from "./device.js";
+import { deny, deviceName, History, lastSeen, portName, reserve, State } from "./device.js";
 import { allSubnets, subnetLabel } from "./subnets.js";
 
 const PAGE = 100;
@@ -80,6 +80,7 @@ function Row({ device, row }) {
         <a class="name" href=${href("devices", device.id)} onClick=${() => { place = { hash: location.hash, row }; }}>${deviceName(device)}</a>
         ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
         ${device.vendor && html`<p class="quiet small clip narrow">${device.vendor}</p>`}
+        ${portName(device) && html`<p class="quiet small clip">port ${portName(device)}</p>`}
         ${device.node && isInMesh(status.get().data) && html`<p class="quiet small clip place">at ${plain(device.node)}</p>`}
         ${refusal && html`<p class="quiet small">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
         ${refusal && html`<p class="narrow">${button}</p>`}
@@ -128,7 +129,7 @@ function Filters({ search = "", show = "current", subnet = "", node, total }) {
     </select>`;
   return html`
     <div class="filters" role="search">
-      <input type="search" aria-label="Search devices" placeholder="Name, address, MAC or vendor" maxlength="400" spellcheck=${false}
+      <input type="search" aria-label="Search devices" placeholder="Name, address, MAC, vendor or port" maxlength="400" spellcheck=${false}
         value=${text} onInput=${({ target }) => setText(target.value)} onKeyDown=${({ key, target }) => key === "Enter" && openOnlyMatch(target.value).catch(console.warn)} />
       ${select("show", "Kind of devices", show, Object.entries(SHOWN))}
       ${select("subnet", "Subnet", subnet, [...options])}
