@@ -57,7 +57,8 @@ function report(done, answer) {
     superseded.length && `Overwritten by a concurrent change: ${shortList(superseded)}.`,
     ...warningsOf(answer),
   ].filter(Boolean);
-  const summary = confirmed.length ? `${done} Confirmed by ${shortList(confirmed.map(nodeName))}.` : done;
+  const isIdle = answer.counts && !Object.values(answer.counts).some(Boolean);
+  const summary = isIdle ? "Nothing has changed." : confirmed.length ? `${done} Confirmed by ${shortList(confirmed.map(nodeName))}.` : done;
   showNotice([summary, ...warnings].join(" "), warnings.length > 0);
 }
 

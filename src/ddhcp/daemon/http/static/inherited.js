@@ -47,6 +47,7 @@ export async function inheritance(form, schema) {
     const forIpv6 = key.replace(/^options\./, "options6.");
     const isIpv4Only = network.includes(":") && forIpv6 !== key && !REPORTED[name];
     const [text, source] = [
+      [form === "subnet" && name === "routers" && own.get("options.routers"), "its option"],
       [form !== "subnet" && ofSubnet, `subnet ${subnet?.name}`],
       [network.includes(":") && forAll.get(forIpv6), "global"],
       [!isIpv4Only && usable(name, forAll.get(key), subnet?.network ?? network), "global"],

@@ -120,8 +120,10 @@ const setLabel = (device, version) => openChange({
   done: "Label saved.",
 });
 
-// A second reservation could take the place of the one that the device has, so that one gets the name.
-function setName(device, { version, entries: [entry] }) {
+// Of a device's reservations in several subnets, the one that it gets has the name.
+function setName(device, { version, entries }) {
+  const isLeased = ({ values }) => device.leases.some(({ address, state }) => state === "leased" && values.address?.split(", ").includes(address));
+  const entry = entries.find(isLeased) ?? entries.find((each) => !isFixed(each)) ?? entries[0];
   const { identifier } = device;
   openChange({
     title: `Name ${deviceName(device)}`,
