@@ -165,3 +165,9 @@ def test_a_subnet_whose_names_move_to_another_domain_is_reported(tmp_path: Path)
 def test_ports_keep_their_readable_names(tmp_path: Path, given: str, written: str) -> None:
     host = f'"reservations": [{{"circuit-id": "{given}", "ip-address": "10.1.0.9"}}]'
     assert Imported(tmp_path, {"old.conf": KEA % host}, LAN).document["reservation"][0]["circuit-id"] == written
+
+
+def test_an_ipv6_subnet_on_no_link_lists_its_relays(tmp_path: Path) -> None:
+    text = "".join(f"subnet6 2001:db8:{x}::/64 {{ range6 2001:db8:{x}::10 2001:db8:{x}::99; }}" for x in (1, 2))
+    subnets = Imported(tmp_path, {"dhcpd6.conf": text}, "eth0 2001:db8:1::1/64").document["subnet"]
+    assert [each.get("relays") for each in subnets] == [None, ["2001:db8:2::/64"]]
