@@ -118,6 +118,7 @@ class OptionalParts:
             log=self.log, clock=boot_time,
         )  # fmt: skip
         self.timed.add(self.names.deadline, self.names.run)
+        self.api.health.tsig_key = config.key.line() if config.key is not None else ""
 
     def configure_names(self, settings: Settings) -> None:
         """Apply the settings for host names."""

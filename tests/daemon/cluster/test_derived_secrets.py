@@ -5,7 +5,7 @@ import sys
 from dataclasses import replace
 
 from ddhcp.ctl import join_token
-from ddhcp.daemon.cluster.alert_urls import decrypt, encrypt
+from ddhcp.daemon.cluster.secrets import decrypt, encrypt
 from ddhcp.daemon.health.local_settings import _digest
 from ddhcp.swarm import Key, KeyRing
 

@@ -9,9 +9,9 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.effects import HeardMemo
-from ddhcp.daemon.cluster.alert_urls import decrypt
 from ddhcp.daemon.cluster.group_check import GroupCheck
 from ddhcp.daemon.cluster.requests import Outcome
+from ddhcp.daemon.cluster.secrets import decrypt
 from ddhcp.daemon.links.auto_interfaces import PEER_ASKS, PEER_REPLY_S
 from ddhcp.daemon.names.collector import QUERY_RETRY_S, UNANSWERED_QUERIES
 from ddhcp.daemon.names.exchange import NameExchange
@@ -102,8 +102,8 @@ def test_history_and_alert_urls_are_copied(lan):
     assert not silent
     assert {each.mac for each in found[partner]} == {rows[0].mac}
     reload(lan.servers[1], "alerts.share-urls = true")
-    cellar.alert_urls.urls = lambda: noise(100)
-    token = result_of(lan, attic.alert_urls.fetch([partner], lan.now))[partner]
+    cellar.secrets.lines = lambda: noise(100)
+    token = result_of(lan, attic.secrets.fetch([partner], lan.now))[partner]
     assert decrypt(token.decode(), lan.nodes[0].config.keys.signing) == noise(100)
 
 

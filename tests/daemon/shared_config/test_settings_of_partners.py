@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from ddhcp.core import events as e
-from ddhcp.daemon.cluster.alert_urls import decrypt
+from ddhcp.daemon.cluster.secrets import decrypt
 from ddhcp.daemon.shared_config.entries import SCALARS
 from ddhcp.settings import parse, schema, scopes
 from ddhcp.swarm import Key, KeyRing
