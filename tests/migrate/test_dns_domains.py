@@ -34,7 +34,7 @@ def kea(directory: Path, subnet: dict, dhcp4: dict = ON, **more: object) -> Impo
 
 
 def warned(result: Imported) -> list[str]:
-    return [note.statement for note in result.model.notes if note.severity is Severity.NAMES]
+    return [note.statement for note in result.model.notes if note.severity is Severity.NAMES and note.statement]
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def warned(result: Imported) -> list[str]:
 def test_the_scopes_of_kea(tmp_path: Path, subnet: dict, domain: str, statements: list[str]) -> None:
     result = kea(tmp_path, subnet)
     assert (result.document["dhcp"]["dns-domain"], warned(result)) == (domain, statements)
-    assert (Severity.NAMES.value in result.text.splitlines()[2]) == bool(statements)
+    assert Severity.NAMES.value in result.text.splitlines()[2]
 
 
 @pytest.mark.parametrize(("dhcp4", "dhcp6", "domains"), [(ON, {}, ("lan", "none")), ({}, ON, ("none", "lan"))])

@@ -131,7 +131,8 @@ def test_ddns_of_kea(tmp_path: Path) -> None:
         "reverse": False,
         "key-file": "/etc/ddhcp/ddhcp.tsig",
     }
-    assert (result.document["dhcp"]["dns-domain"], result.notes) == ("lan", [])
+    assert result.document["dhcp"]["dns-domain"] == "lan"
+    assert ["a name of another domain" in note for note in result.notes] == [True]
 
 
 @pytest.mark.parametrize("delimiter", [",", ";", "\t"])

@@ -11,9 +11,12 @@ import pytest
 from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.kea_subnets import KeaSubnets
 from ddhcp.daemon.rows import port_text
+from ddhcp.dhcp6 import Relay
+from ddhcp.dhcp6.constants import OPT_INTERFACE_ID
 from ddhcp.migrate.dnsmasq import leases as dnsmasq_leases
 from ddhcp.migrate.kea import leases as kea_leases
 from ddhcp.migrate.model import ImportModel
+from support.dhcp6 import address
 from support.lived_in.network import ANNEX, RELAY, Device, shared_configuration
 from support.lived_in.virtual import LivedInLan, lived_in
 
@@ -46,6 +49,10 @@ def test_ports_are_shown_and_found(lived_in: LivedInLan) -> None:
     assert "It is connected to port port22." in server.json("explain", f"{ANNEX}5")["because"]
     (device,) = json.loads(server.http("/api/v1/devices?search=port22"))["devices"]
     assert device["circuit_id"] == "port22"
+
+    lived_in.client(relays=[Relay(0, address("2001:db8:1::fe"), 1, {OPT_INTERFACE_ID: b"Gi1/0/6"})]).boot()
+    for each in lived_in.servers:
+        assert [x["circuit_id"] for x in each.json("leases", "Gi1/0/6")["clients6"]] == ["Gi1/0/6"] * 2
 
     router = SwappedRouter("router", 22, ANNEX)
     assert lived_in.residents.boot(router) != f"{ANNEX}5"
