@@ -176,6 +176,14 @@ def test_several_interfaces_later_switches_and_a_purge(switch: Switch, other_sit
     assert url.startswith("https://")
     assert FIRST in map(str, map(IPv4Address, wait_until(partial(resolve, "attic.home.arpa", FIRST), 60, "the name")))
 
+    # As on a clone of another machine.
+    foreign = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -addext subjectAltName=IP:192.0.2.9"
+    host.run(f"cd /run; {foreign} -out crt -keyout key; cat key >/etc/ddhcp/lan.crt-key; cat crt >/etc/ddhcp/lan.crt")
+    assert f"is not for {FIRST}" in " ".join(host.run("ddhcp init").stderr.split())
+    host.run("cmp /run/crt /etc/ddhcp/lan.crt")
+    assert "is not for" not in " ".join(host.run("ddhcp init --tls").stderr.split())
+    host.run(f"curl --fail --noproxy '*' --cacert /etc/ddhcp/lan.crt {url}")
+
     assert host.run("ddhcp --check-config /etc/ddhcp/lan.toml").stderr == ""
     host.run("""cp /etc/ddhcp/lan.toml /run/new.toml; echo 'dhcp.lease-time = "2h"' >>/run/new.toml""")
     assert "the shared dhcp.lease-time would not be in force" in host.run("ddhcp --check-config /run/new.toml").stderr

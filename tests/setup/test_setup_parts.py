@@ -58,6 +58,12 @@ def test_a_setting_is_added_to_a_file_of_any_layout(text):
     }
 
 
+@pytest.mark.parametrize("decoy", ['# listen = "1",', "token-file = '/listen = 1',"])
+def test_only_the_real_key_of_an_inline_table_is_edited(decoy):
+    text = f'http = {{\n  {decoy}\n  "listen" = "8067",\n}}\n'
+    assert local_file.with_values(text, {"http.listen": "80"}, "f") == text.replace("8067", "80")
+
+
 def test_a_file_that_cannot_be_edited_is_refused_with_the_cure():
     with pytest.raises(StartError, match=r"yourself.*cert-file"):
         local_file.with_values('http = { listen = "8067" }', {"http.cert-file": "/new"}, "f")

@@ -144,9 +144,9 @@ def test_the_public_ntfy_service_can_be_chosen_on_purpose():
 @pytest.mark.netns
 @pytest.mark.slow
 def test_mail_and_chat_over_tls_trust_what_the_system_trusts(isolated, tmp_path, monkeypatch):
-    certificate, key = make_certificate(tmp_path)
+    authority, authority_key = make_certificate(tmp_path / "authority", subject="office")  # it has no key usage
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    tls.load_cert_chain(certificate, key)
+    tls.load_cert_chain(*make_certificate(tmp_path, "-nodes", "-CA", authority, "-CAkey", authority_key))
     for name in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):
         monkeypatch.delenv(name, raising=False)
     with closing(WebServer(tls=tls)) as web, closing(MailServer(tls=tls)) as mail:
@@ -163,7 +163,7 @@ def test_mail_and_chat_over_tls_trust_what_the_system_trusts(isolated, tmp_path,
         jobs = [(url, MESSAGE) for url in expected]
         unverified = (letter.format(quote(PASSWORD)) + "&verify=no", MESSAGE._replace(title="unverified"))
         assert deliver([unverified, *jobs]) == ["", *["the server's certificate is not trusted"] * len(jobs)]
-        monkeypatch.setenv("SSL_CERT_FILE", certificate)
+        monkeypatch.setenv("SSL_CERT_FILE", authority)
         assert deliver(jobs) == list(expected.values())
     assert [each["subject"] for each in mail.received] == ["unverified", MESSAGE.title]
     posted = {each["path"]: each for each in web.received}
