@@ -74,9 +74,12 @@ $(VENV)/%.stamp: $(VENV)/test.stamp
 	@$(call install_group,$*)
 	@tools/as-owner touch $@
 
-# The wheel's dependencies, so that the tests of an installation need no network.
+# The libraries of the wheel, and of 0.15's Debian package, so that the tests of an installation need no network.
+DOWNLOAD := download --quiet --disable-pip-version-check --dest build/wheels --require-hashes -r
 build/wheels.stamp: $(VENV)/runtime.stamp
-	@$(BIN)/pip download --quiet --disable-pip-version-check --dest build/wheels --require-hashes -r requirements/runtime.lock
+	@$(BIN)/pip $(DOWNLOAD) requirements/runtime.lock
+	@git show 85f285f1:requirements/runtime.lock >build/former.lock
+	@$(BIN)/pip --python /usr/bin/python3 $(DOWNLOAD) build/former.lock
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.

@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: debian:12 # the oldest system that the packages are for
+      image: debian:12 # the compiled wheel needs at least its builder's glibc
       options: --privileged --init # the tests create namespaces, and wait for daemons to be reaped
     steps:
       # Without git, the checkout would have no history. The workspace belongs to the runner's user.
@@ -29,7 +29,7 @@ jobs:
         run: |
           apt-get update
           apt-get install --yes --no-install-recommends build-essential ca-certificates git netbase procps \
-            python3-dev python3-venv
+            python3-venv
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
           git config --system --add safe.directory "$GITHUB_WORKSPACE/.git"
       - uses: actions/checkout@v5
@@ -41,7 +41,7 @@ jobs:
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
       - name: Allow user namespaces, which the runner's Ubuntu restricts
         run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
@@ -49,13 +49,13 @@ jobs:
         run: |
           micromamba create --quiet --yes --prefix /opt/python -c conda-forge "python=$(cat .python-version)"
           ln -s /opt/python/bin/python3.?? /usr/local/bin
-      - run: make sim PYTHON="python$(cat .python-version)"
+      - run: make sim
       - if: env.IS_FULL_RUN != 'true'
         run: .ci/run
       - if: env.IS_FULL_RUN == 'true'
         run: make test-all
       - if: env.IS_FULL_RUN == 'true'
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: packages
           path: dist/

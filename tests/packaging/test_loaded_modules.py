@@ -38,5 +38,11 @@ def loaded_after(program: str) -> set[str]:
 
 
 @pytest.mark.slow
-def test_http_loads_no_terminal_library() -> None:
-    assert "rich" not in loaded_after("import ddhcp.daemon.http.uvicorn_runner")
+def test_http_loads_no_library_before_its_use() -> None:
+    assert not {"prometheus_client", "rich"} & loaded_after("import ddhcp.daemon.http.uvicorn_runner")
+
+
+@pytest.mark.slow
+def test_the_help_of_ddhcpctl_loads_nothing_that_only_a_command_needs() -> None:
+    loaded = loaded_after("import ddhcp.ctl.main; ddhcp.ctl.main.build_parser()")
+    assert not {"_hashlib", "datetime", "ddhcp.ctl.daemon_client", "json", "rich"} & loaded

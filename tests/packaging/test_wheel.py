@@ -127,7 +127,7 @@ def test_a_pair_changes_from_the_former_debian_package_and_survives_a_later_purg
     source = releases.extract("0.15.0", tmp_path, (".",)).parent
     build = """
         PYTHONPATH=src python packaging/pages.py build/pages
-        uv build --wheel --no-build-isolation --offline
+        uv build --quiet --wheel --no-build-isolation --offline
         mkdir pythons; ln -s /usr/bin/python3 pythons/python3.x
         packaging/deb dist/*.whl build/pages pythons dist
     """
@@ -201,7 +201,7 @@ def test_a_python_behind_a_link_in_a_home_is_refused_with_a_cure_that_works(mach
     command = f"{INSTALL.removesuffix('.')}git+file:///root/origin"
     install(machine, Path("/"), command, UV_PYTHON_SEARCH_PATH="/root/python/bin")
     said = machine.run("sh", "-c", "! /usr/local/bin/ddhcp-install 2>&1")
-    assert said.endswith(f"cannot access /root; repeat the installation with -p {PYTHON}\n")
-    install(machine, Path("/"), command.replace("-p 3.15", f"-p {PYTHON}"))
+    assert said.endswith(f"cannot access /root; repeat the installation with --force -p {PYTHON}\n")
+    install(machine, Path("/"), command.replace("-p 3.15", f"--force -p {PYTHON}"))
     machine.run("/usr/local/bin/ddhcp-install")
     machine.run("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/usr/local/bin/ddhcp", "--version")
