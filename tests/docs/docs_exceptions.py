@@ -21,6 +21,7 @@ TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 NOT_RUN = {
     "/ip dhcp-server lease print terse file=leases": "it needs RouterOS",
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
+    "ddhcp init --tls": "tests/netns/test_setup.py replaces a certificate",
     "ddhcp init --ipv6": "tests/docs/setup/how-to/ipv6.sh makes its pair with that flag",
     "apt install batctl dnsmasq hostapd iputils-ping iw keepalived nftables openssl wpasupplicant": UNPACKED,
     "cp -r packaging/examples/mesh-node/etc packaging/examples/mesh-node/usr /": RECIPE,
