@@ -5,6 +5,7 @@ import sqlite3
 
 import pytest
 
+from ddhcp.core.definitions.domain_tags import MAX_FQDN_FLAGS
 from ddhcp.core.records import StoredLease
 from ddhcp.primitives.identifiers import MAX_SLOT
 from ddhcp.store.lease_rows import insert_leases, read_leases
@@ -29,7 +30,7 @@ VALID_AND_INVALID = {
     "is_pending": FLAG,
     "has_agreed": FLAG,
     "relay_info": TEXT,
-    "fqdn_flags": ([-1, 255], [-2, 256, "text"]),
+    "fqdn_flags": ([-1, MAX_FQDN_FLAGS], [-2, MAX_FQDN_FLAGS + 1, "text"]),
     "stamp": ([-1, 0xFFFFFFFF], [-2, 1 << 32, "text"]),
     "peer_stamps": TEXT,
 }

@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ddhcp.console.errors import StartError
+from ddhcp.core.definitions.domain_tags import MAX_FQDN_FLAGS
 from ddhcp.core.effects import (
     ForgetBlock,
     ForgetClaim,
@@ -47,7 +48,7 @@ _LEASES = st.builds(
     is_pending=st.booleans(),
     has_agreed=st.booleans(),
     relay_info=st.binary(max_size=255),
-    fqdn_flags=st.integers(-1, 255),
+    fqdn_flags=st.integers(-1, MAX_FQDN_FLAGS),
     stamp=st.integers(-1, 2**32 - 1),
     peer_stamps=st.binary(max_size=64),
 )
@@ -154,7 +155,7 @@ def test_the_time_of_the_last_run_is_known_only_until_the_next_boot(tmp_path, mo
         "update lease set term_s = 'long'",
         "update lease set has_agreed = 'yes'",
         "update lease set relay_info = 5",
-        "update lease set fqdn_flags = 256",
+        f"update lease set fqdn_flags = {MAX_FQDN_FLAGS + 1}",
         "update lease set stamp = -2",
         "update lease set peer_stamps = 1",
         "update lease set address = 1 << 62",
