@@ -25,6 +25,7 @@ from bench.network import PREFIX6, dual_stack_realms
 from bench.servers import ADDRESS
 from bench.swarm import NODE, Swarm
 from bench.wakeups import DAY_S, disk_bytes, writes
+from ddhcp.core.bindings.late_ends import MESH_PERIOD_S
 from ddhcp.core.config import DEFAULT_LEASE_TIME_S, DEFAULT_SPARE_LEASES
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
@@ -107,7 +108,7 @@ class Devices:
         self.live(RETRY_S, tap)
         for group, visitor in visits:
             del group.clients[visitor.mac]
-        self.live(DEFAULT_LEASE_TIME_S, tap)
+        self.live(DEFAULT_LEASE_TIME_S + MESH_PERIOD_S, tap)  # until the nodes have ended the expired leases
 
     def leases(self) -> int:
         """Return the number of leases that the devices have."""
