@@ -346,6 +346,26 @@ def test_the_file_of_registered_addresses_loads_completely(tmp_path: Path) -> No
     assert (row.binding6.mac.hex(), row.hostname, row.granted_s) == ("020000000002", b"phone", 86400)
 
 
+def test_a_history_of_version_0_15_gives_the_answers_that_it_gave_there(tmp_path: Path) -> None:
+    """The store has periods, a journal with end marks, and registered addresses."""
+    path = restore("85f285f1/store-history.sql", tmp_path)
+    answers = json.loads((PROMISES / "85f285f1/history-answers.json").read_text())
+    for _ in ("migrate", "settle the journal"):
+        with closing(SqliteStore(path)) as store:
+            for mac, expected in answers.items():
+                rows = read_periods(path, HistoryQuery(bytes.fromhex(mac)))
+                rounded = [row.with_times(lambda at: round(at, 2)) for row in rows]
+                found = [[x.address, x.mac.hex(), *x[2:5], x.hostname.decode(), x.node.decode()] for x in rounded]
+                assert found == expected
+            store.commit([])
+
+
+def test_the_registered_addresses_of_version_0_15_load_without_the_ended_one(tmp_path: Path) -> None:
+    shutil.copy(PROMISES / "85f285f1/store.registered", tmp_path)
+    (row,) = RegisteredAddresses(cast(Node, None), tmp_path / "store", pytest.fail, pytest.fail).load(0.0).rows
+    assert (row.binding6.text, row.granted_s) == ("2001:db8:1::a:0:1", 86400)
+
+
 def test_the_name_holders_file_loads_completely() -> None:
     holders = FirstUseTimes((PROMISES / "7812f38/name-holders.txt").read_text())
     assert holders.record("laptop", ("020000000001", ""), 1) == 0

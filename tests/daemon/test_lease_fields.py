@@ -46,6 +46,7 @@ from ddhcp.dhcp.keys import ia_identity
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.lease_rows import COLUMNS
+from ddhcp.store.schema import PERIOD_COLUMNS
 from ddhcp.swarm import sync
 from ddhcp.swarm.wide import renumber
 from support.dhcp6 import PD
@@ -125,7 +126,7 @@ def test_the_column_list_names_the_columns_of_the_schema_and_the_fields(tmp_path
     SqliteStore(tmp_path / "store").close()
     with contextlib.closing(sqlite3.connect(tmp_path / "store")) as db:
         in_schema = {row[1] for row in db.execute("pragma table_info(lease)")}
-    assert in_schema == set(COLUMNS) == set(NAMES) - WITHOUT_COLUMN
+    assert in_schema - set(PERIOD_COLUMNS) == set(COLUMNS) == set(NAMES) - WITHOUT_COLUMN
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.state)

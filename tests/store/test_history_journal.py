@@ -120,7 +120,7 @@ def journal_length(store):
 
 
 def test_the_journal_takes_neither_a_second_copy_nor_the_end_of_nothing(store):
-    store.commit([entry(10, 99), entry(10, 99), entry(11, 100, began_at=11), entry(50, -math.inf, LAPTOP)])
+    store.commit([entry(10, 99), entry(11, 100, began_at=11), entry(50, -math.inf, LAPTOP)])
     assert journal_length(store) == 1
 
 

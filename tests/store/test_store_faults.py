@@ -29,6 +29,7 @@ from ddhcp.core.effects import (
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer
 from ddhcp.store import database as module
 from ddhcp.store.database import MemoryStore, SqliteStore
+from ddhcp.store.lease_rows import COLUMNS
 from ddhcp.store.migrations import formats
 from ddhcp.store.stored_files import CONFIG
 from support import stores
@@ -186,9 +187,7 @@ def test_invalid_rows_are_skipped_and_counted(path: Path) -> None:
         (22, *good[1:6], 300, 1e30),
     ]
     with sqlite3.connect(path) as db:
-        db.executemany(
-            "insert into lease values (?, ?, ?, ?, ?, ?, ?, ?, 0, x'', 0, 0, 0, x'', -1, 0, x'')", [good, *bad]
-        )
+        db.executemany(f"insert into lease ({', '.join(COLUMNS[:8])}) values (?, ?, ?, ?, ?, ?, ?, ?)", [good, *bad])
         db.executemany("insert into block values (?, ?)", [(-5, WALL), (6, "soon")])
     db.close()
     store = SqliteStore(path)
@@ -496,6 +495,7 @@ import sys
 from pathlib import Path
 from ddhcp.core.effects import SaveLease
 from ddhcp.core.records import StoredLease
+from ddhcp.store.lease_rows import COLUMNS
 from ddhcp.store.database import SqliteStore
 store = SqliteStore(Path(sys.argv[1]))
 for address in range(1, 1 << 20):

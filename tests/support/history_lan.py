@@ -37,8 +37,9 @@ POOL = Pool(0x0A000080, 27, 8)
 
 def replace_clocks(patch, wall_time, boot_time):
     """Let the lease history and the store read the time from these functions."""
-    for module in (backfill, query, recorder):
+    for module in (backfill, query):
         patch.setattr(module, "time", SimpleNamespace(time=wall_time))
+    patch.setattr(recorder, "time", wall_time)
     for module in (database, history, history_writer):
         patch.setattr(module, "boot_time", boot_time)
     patch.setattr(database, "wall_minus_boot", lambda: wall_time() - boot_time())
@@ -104,6 +105,7 @@ class Daemon:
             self.stored.history_until,
         )
         self.runner.listeners.append(self.recorder.on_hook)
+        self.runner.on_end = self.recorder.on_end
         self.runner.on_rows = self.recorder.on_rows
         self.runner.on_memo = self.cluster.receive
         self._node = node

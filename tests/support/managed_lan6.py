@@ -73,6 +73,8 @@ class Server:
     def on_effect(self, effect):
         if isinstance(effect, f.RunHook):
             self._recorder.on_hook(effect.arguments)
+        elif isinstance(effect, f.LeaseEnded):
+            self._recorder.on_end(effect)
         elif isinstance(effect, f.SaveLease):
             self._recorder.on_rows(rows := [effect])
             self._store.commit(rows)

@@ -2,7 +2,8 @@
 
 The tables hold the following; ``core/records.py`` explains their columns.
 
-* ``lease``: the latest binding of each address. ``past``: the lease history.
+* ``lease``: the latest binding of each address. ``past``: the lease history, but for the periods that
+  are still in their leases' rows, which the view ``running`` shows.
 * ``block``: the address blocks that this node owns. ``claim``: those of other nodes.
 * ``replica_set``, ``replica_member``: which nodes store each block's leases.
 * ``node``, ``peer``, ``peer_terms``: what this node must remember about itself and about other nodes.
@@ -112,5 +113,16 @@ MIGRATIONS = (
     alter table node add column ledger_at real not null default 0.0;
     """,
 )
+_PERIOD_FIELDS = {
+    "mac": "blob", "began_at": "real", "heard_at": "real", "ended_at": "real", "hostname": "blob", "circuit_id": "blob",
+    "remote_id": "blob", "node": "blob", "is_recent": "integer",
+}  # fmt: skip
+# The columns of a lease's row for its period: those of ``past``, and whether this boot has begun the period.
+PERIOD_COLUMNS = tuple(f"period_{name}" for name in _PERIOD_FIELDS)
+RUNNING_PERIODS = f"""
+{"".join(f"alter table lease add column period_{name} {kind};" for name, kind in _PERIOD_FIELDS.items())}
+create view running (address, {", ".join(_PERIOD_FIELDS)}) as
+    select address, {", ".join(PERIOD_COLUMNS)} from lease where period_mac is not null
+"""
 # The first write to this table creates it.
 PEER_TERMS = "create table if not exists peer_terms (address blob primary key, terms blob not null) without rowid"

@@ -190,6 +190,8 @@ class Recording(Cluster):
             perform(number, effect)
             if isinstance(effect, f.RunHook):
                 self.recorders[number].on_hook(effect.arguments)
+            elif isinstance(effect, f.LeaseEnded):
+                self.recorders[number].on_end(effect)
             elif isinstance(effect, f.SaveLease):
                 rows: list[StoreEffect] = [effect]
                 self.recorders[number].on_rows(rows)
@@ -342,9 +344,11 @@ def test_a_node_whose_history_was_damaged_copies_it_again(cluster: Recording) ->
 
 def test_an_ack_for_another_nodes_lease_is_written_once_per_slack_and_ends_with_a_release(cluster: Recording) -> None:
     path, began = Path(str(cluster.stores[0].path)), cluster.time()
-    for event, wait_s in (("lease", 0), ("lease", 3000), ("lease", 700), ("lease", 100), ("release", 10)):
+    for wait_s in (0, 3000, 700, 100):
         cluster.swarm.now += wait_s
-        cluster.recorders[0].on_hook((event, "10.0.3.7", PHONE.hex(":")))
+        cluster.recorders[0].on_hook(("lease", "10.0.3.7", PHONE.hex(":")))
+    cluster.swarm.now += 10
+    cluster.recorders[0].on_end(f.LeaseEnded(StoredLease(ADDRESS, b"a", PHONE, "leased", math.inf), ""))
     assert read(path, ADDRESS) == [HistoryRow(ADDRESS, PHONE, began, began + 3700, began + 3810)]
 
 

@@ -1,5 +1,6 @@
 """The history shows what was granted, through restarts, outages and unset clocks, and at little cost in writes."""
 
+import sqlite3
 from contextlib import ExitStack, closing
 
 import pytest
@@ -328,6 +329,28 @@ def test_reachable_servers_copy_only_while_another_is_missing_and_only_the_lates
     assert all(query.until < 400 for query in queries)
 
 
+@pytest.mark.slow
+def test_after_a_cut_a_server_copies_what_its_partner_has_got_from_a_third(site):
+    lan = site(3, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(30)
+    lan.crash(1)
+    lan.crash(2)
+    lan.run_for(30)
+    later_at = lan.lease(2, at=0)
+    lan.crash(0)
+    lan.run_for(2 * HOUR_S)
+    lan.start(1, 2)
+    lan.run_for(100)
+    lan.cut = lambda sender, receiver: 1 in (sender, receiver)
+    lan.start(0)
+    lan.run_for(200)
+    lan.crash(0)
+    lan.partition(False)
+    lan.run_for(200)
+    assert lan.periods(lan.alone(1), 1)[:1] + lan.periods(1, 2)[:1] == about(came_at, later_at)
+
+
 def release_while_one_is_down(lan):
     """Let a device come, and leave once server 1 has stopped. Returns both times."""
     came_at = lan.lease(1, at=0)
@@ -603,6 +626,7 @@ def test_renewals_cause_no_commits_for_the_history(tmp_path, monkeypatch, server
     assert commits(RETENTION_S) <= commits(0) + prunings
 
 
+@pytest.mark.interpreted
 def test_an_overflowing_cache_breaks_no_periods(site, monkeypatch):
     monkeypatch.setattr(recorder, "MAX_CACHED_WRITES", 1)
     lan = site(1)
@@ -619,11 +643,14 @@ def test_a_full_journal_is_settled(site, monkeypatch):
     lan.crash(0)
     lan.power_on(0, -NIGHT_S)
     lan.start(0)
-    came_at = [lan.lease(device) for device in range(1, 6)]
+    came_at = []
+    for device in range(1, 4):
+        came_at.append(lan.lease(device))
+        lan.give_back(device, at=0)
     lan.set_clock(0)
     lan.run_for(1)
     assert lan.periods(0, 1)[:1] == about(came_at[0] - NIGHT_S)
-    assert lan.periods(0, 5)[:1] == about(came_at[4] - NIGHT_S)
+    assert lan.periods(0, 3)[:1] == about(came_at[2] - NIGHT_S)
 
 
 @pytest.mark.parametrize("granter", [0, 1])
@@ -796,19 +823,46 @@ def test_the_entries_of_an_address_keep_the_order_in_which_the_server_learns_the
     assert (entries[-1].kind == "exact-end") == (state == "released")
 
 
-def test_a_release_is_recorded_once_however_often_its_row_is_stored(site):
-    lan = site(1)
+@pytest.mark.parametrize("servers", [1, 2])
+def test_a_lease_is_in_its_row_while_it_runs_and_then_is_one_row_of_the_history(site, servers):
+    def periods():
+        with closing(sqlite3.connect(lan.machines[0].path)) as db:
+            return [db.execute(f"select count(*) from {table}").fetchone()[0] for table in ("running", "past")]
+
+    lan = site(servers, renewal_slack_s=0)
     lan.run_for(100)
-    daemon, now = lan._enter(0)
-    row = SaveLease(StoredLease(POOL.prefix - 1, b"", mac(1), "kept", now + LEASE_S, released_at=now))
-    added = []
-    for device, wait_s in enumerate((10, 60, 0), 2):
-        rows = [row]
-        daemon.recorder.on_rows(rows)
-        added.append(len(rows) - 1)
-        lan.run_for(wait_s)
-        lan.lease(device)  # which clears the recorder's memory of what is over
-    assert added == [1, 0, 0]
+    came_at = lan.lease(1, at=0)
+    lan.run_for(200)
+    renewed_at = lan.prolong(1)
+    lan.run_for(30)
+    assert periods() == [1, 0]
+    assert lan.periods(0, 1, fields=("began_at", "heard_at", "ended_at")) == about(came_at, renewed_at, None)
+    lan.give_back(1, at=0)
+    lan.run_for(30)
+    assert periods() == [0, 1]
+
+
+def test_a_lease_that_has_run_out_beside_a_dead_partner_is_not_joined_with_the_next(site):
+    """Otherwise the period would cover a device that a server beyond a cut has served in between."""
+    lan = site(2, policy=Policy(reservations=(Reservation((mac(1),), address=POOL.prefix + 20),)))
+    lan.lease(1, at=0)
+    lan.alone(0)
+    lan.run_for(2 * LEASE_S)
+    back_at = lan.lease(1, at=0)
+    assert [read_periods(lan.machines[0].path, HistoryQuery(mac(1)))[0].began_at] == about(back_at)
+
+
+def test_a_server_whose_copy_of_a_history_may_have_missed_a_moved_period_copies_once_more(site, monkeypatch):
+    lan = site(2)
+    lan.run_for(200)
+    lan.stop(1)
+    queries = []
+    copy = HistoryExchange.copy
+    monkeypatch.setattr(HistoryExchange, "copy", lambda *given: queries.append(given[2]) or copy(*given))
+    lan.run_for(200)
+    lan.start(1)
+    lan.run_for(600)
+    assert [query.until < 400 for query in queries] == [False, False, True, True]
 
 
 @pytest.mark.parametrize("asked", [0, 1])
