@@ -1,0 +1,48 @@
+"""``ddhcpctl history --csv`` has the periods that the queries give, wherever its pages end."""
+
+import contextlib
+import csv
+from datetime import datetime
+
+import pytest
+
+from ddhcp.daemon.history import query
+from support.managed_lan6 import ManagedLan6
+
+
+@pytest.fixture
+def managed_lan(tmp_path, monkeypatch):
+    with contextlib.ExitStack() as resources:
+        yield ManagedLan6(tmp_path, monkeypatch, resources)
+
+
+@pytest.mark.parametrize("page_rows", [2, 3, 500])
+def test_the_export_has_every_period_once(managed_lan, monkeypatch, page_rows):
+    monkeypatch.setattr(query, "PAGE_ROWS", page_rows)
+    lan = managed_lan
+    lan.sent_names[1] = b"=cmd"
+    for client in (1, 2, 1):
+        assert lan.boot(client, at=0)
+        lan.pass_time(30)
+        lan.give_back(client, at=0)
+        lan.pass_time(30)
+    assert lan.boot(3, at=1)
+    lan.client().boot()
+    server = lan.servers[0]
+    rows = list(csv.DictReader(server.ctl("history", "--csv").splitlines()))
+    replies = [server.json("history", address) for address in {row["address"] for row in rows}]
+    queried = [(x["address"], x["began_at"], x["ended_at"]) for y in replies for x in (*y["history"], *y["history6"])]
+    exported = [(row["address"], unix_time(row["from"]), unix_time(row["to"])) for row in rows]
+    assert sorted(exported) == sorted(queried)
+    assert (len(rows), [row["name"] for row in rows].count("'=cmd")) == (6, 2)
+
+
+def unix_time(text: str) -> float | None:
+    return datetime.fromisoformat(text).timestamp() if text else None
+
+
+def test_the_whole_history_is_only_csv(managed_lan):
+    server = managed_lan.servers[0]
+    assert "--csv alone" in server.ctl("history", status=2)
+    with pytest.raises(ValueError, match="cursor"):
+        server.ask("history-page", after="1 x")
