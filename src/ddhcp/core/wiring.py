@@ -193,7 +193,7 @@ class Components(State):
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
         order = GrantOrder(self)
-        late_ends = self.late_ends = LateEnds(self, self.usage)
+        late_ends = self.late_ends = LateEnds(self, self.usage, publisher)
         agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher, late_ends)
         merger = RecordMerger(self, order, publisher, agreement)
         self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
@@ -233,7 +233,7 @@ class Components(State):
         )
         self.lowered_terms = LoweredTerms(self, channels, publisher, orphans)
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
-        self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)
+        self.handover = Handover(self, standing, losses, partners, channels, publisher, agreement, balancer)
         roster = self.roster = RosterExchange(
             self, partners, discovery, detector, self.persisted_peers, self.sightings, channels
         )

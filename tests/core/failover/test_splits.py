@@ -4,7 +4,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.bindings.late_ends import KEPT_FOR_S, REGULAR_AFTER_S
+from ddhcp.core.bindings.late_ends import KEPT_FOR_S
 from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet, Subnet6
 from ddhcp.dhcp import constants as c
 from support.dhcp6 import NA, SUBNET, Lan6, addresses
@@ -38,11 +38,17 @@ def let_leases_end(lan):
 
 
 def regulars(lan, count):
-    """Let devices stay for a working day, and leave."""
+    """Let devices come twice, and leave."""
     devices = lan.arrive(count)
-    lan.keep_renewing(devices, REGULAR_AFTER_S + HOUR_S)
+    lan.run_for(EXPIRED_S)
+    assert are_served_at(lan, devices, None)
     lan.run_for(EXPIRED_S)
     return devices
+
+
+def kept(lan):
+    """Return how many addresses the running servers count as kept."""
+    return {room.kept for number in lan.running() for room in lan.nodes[number].subnets.room.ipv4(lan.now)}
 
 
 def are_served_at(lan, devices, at):
@@ -275,19 +281,35 @@ def test_either_side_serves_all_regulars_after_a_weekend(a, b):
     assert lan.arrive(1, at=b)
 
 
-def test_a_device_that_comes_daily_for_an_hour_is_a_regular():
+@pytest.mark.parametrize(("count", "expected"), [(SIZE // 2, 0), (SIZE // 2 + 1, SIZE // 2 + 1)])
+def test_nothing_is_kept_unless_the_range_gets_over_half_full(count, expected):
     lan = site()
-    devices = lan.arrive(22)
-    lan.run_for(EXPIRED_S)
-    assert are_served_at(lan, devices, None)
-    lan.run_for(EXPIRED_S)
-    split(lan)
-    assert are_served_at(lan, devices, 0)
+    regulars(lan, count)
+    assert kept(lan) == {expected}
+
+
+def test_a_restart_keeps_nothing_in_a_range_that_is_half_empty():
+    lan = site()
+    lan.arrive(14)
+    lan.start(0, 1)
+    lan.run_for(2 * EXPIRED_S)
+    assert kept(lan) == {0}
+
+
+def test_kept_addresses_alone_do_not_count_as_a_full_range():
+    lan = site(pool=Pool(0x0A000080, 26, 8), heartbeat_s=HOUR_S, lead_time_s=HOUR_S)
+    daily = regulars(lan, 32)
+    for day in range(5):
+        lan.run_for(86400 - 2 * EXPIRED_S)
+        for half in (daily[:16], daily[16:]):
+            assert are_served_at(lan, half, None)
+            lan.run_for(EXPIRED_S)
+        assert kept(lan) == {32 if day < 3 else 0}
 
 
 def test_visitors_leave_their_addresses_to_the_survivor():
     lan = site()
-    lan.keep_renewing(lan.arrive(20), 2 * HOUR_S)
+    lan.keep_renewing(lan.arrive(20), 5 * HOUR_S)
     lan.run_for(EXPIRED_S)
     split(lan)
     assert len(lan.arrive(SIZE, at=0)) + len(lan.arrive(SIZE, at=1)) == SIZE
@@ -295,10 +317,10 @@ def test_visitors_leave_their_addresses_to_the_survivor():
 
 def test_an_absent_regular_is_shown_and_counted_as_expired_until_its_binding_ends():
     lan = site(heartbeat_s=HOUR_S, lead_time_s=HOUR_S)
-    address = lan.held[regulars(lan, 1)[0]]
+    address = lan.held[regulars(lan, 16)[0]]
     for node in lan.nodes:
         assert node.inspect.record(address).state == "expired"
-        assert [(room.used, room.free) for room in node.subnets.room.ipv4(lan.now)] == [(0, SIZE)]
+        assert [(room.used, room.free, room.kept) for room in node.subnets.room.ipv4(lan.now)] == [(0, SIZE, 16)]
     assert lan.disks[0].leases[address].state != "expired"
     lan.run_for(KEPT_FOR_S)
     assert [disk.leases[address].state for disk in lan.disks] == ["expired", "expired"]
@@ -319,9 +341,83 @@ def test_partners_that_store_different_blocks_keep_no_new_device_waiting_either(
     assert len(lan.arrive(SIZE)) == SIZE
 
 
+@either
+def test_a_clean_stop_hands_the_kept_addresses_over(a, b):
+    lan = site()
+    (resident, *_) = regulars(lan, 24)
+    assert lan.boot(resident)
+    lan.stop(b)
+    assert lan.phases(a) == ["stopped"]
+    lan.start(a)
+    guests = lan.arrive(SIZE)
+    assert len(guests) >= 23
+    lan.kill(a)
+    lan.start(b)
+    lan.run_for(120)
+    assert lan.renew([resident]) != {0}
+    assert not {lan.boot(device) and lan.held[device] for device in range(2, 25)} & {lan.held[x] for x in guests}
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize(("servers", "order"), [(2, (0, 1)), (2, (1, 0)), (3, (0, 1, 2))])
+def test_routine_restarts_cost_regulars_nothing(servers, order):
+    lan = site(servers=servers)
+    devices = regulars(lan, 22)
+    for number in order:
+        lan.stop(number)
+        lan.run_for(60)
+        assert kept(lan) == {0}
+        lan.start(number)
+        lan.run_for(60)
+        assert kept(lan) == {22}
+    split(lan)
+    assert are_served_at(lan, devices, order[0])
+
+
+def test_an_address_that_was_reused_during_a_stop_is_not_kept_again():
+    lan = site()
+    regulars(lan, 22)
+    lan.stop(1)
+    guests = lan.arrive(20)
+    lan.run_for(EXPIRED_S)
+    assert are_served_at(lan, guests[:16], 0)
+    lan.start(1)
+    assert lan.renew(guests[:16], at=1) == {HOUR_S}
+    assert {lan.nodes[1].inspect.is_kept(lan.held[guest]) for guest in guests} == {False}
+
+
+def test_a_kept_address_that_the_partner_has_not_stored_again_is_leased_for_the_lead_time():
+    lan = site()
+    (device, *_) = regulars(lan, 22)
+    lan.stop(1)
+    lan.cut = lambda sender, receiver: lan.nodes[0].inspect.is_kept(lan.held[device])
+    lan.restart(1)
+    lan.run_for(2)
+    assert lan.nodes[0].inspect.is_kept(lan.held[device])
+    assert lan.boot(device, at=0) == LEAD_S
+
+
+@pytest.mark.parametrize(("restarts", "wait_s"), [(False, LEAD_S), (True, HOUR_S)])
+def test_the_wait_that_is_named_for_kept_addresses_is_the_real_one(restarts, wait_s):
+    lan = site()
+    regulars(lan, 20)
+    lan.run_for(300)
+    lan.kill(1)
+    if restarts:
+        lan.start(0)
+        lan.run_for(120)
+    named_s = lan.nodes[0].inspect.forecast.of_kept_addresses(lan.now).wait_s
+    assert named_s == pytest.approx(wait_s, rel=0.05)
+    lan.declare_down(1, at=0)
+    lan.run_for(named_s - 60)
+    assert kept(lan) == {20}
+    lan.run_for(60)
+    assert kept(lan) == {0}
+
+
 def test_a_reservation_takes_an_absent_regulars_address_at_once():
     lan = site()
-    address = lan.held[regulars(lan, 1)[0]]
+    address = lan.held[regulars(lan, 16)[0]]
     lan.reconfigure(policy=Policy(reservations=(Reservation((mac(STRANGER),), address=address),)))
     lan.run_for(6)
     assert lan.boot(STRANGER)

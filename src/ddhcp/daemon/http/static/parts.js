@@ -99,6 +99,7 @@ export function Usage({ of, name }) {
       </div>
       <p class="quiet small">${count(of.used)} of ${size} used${of.reservations > 0 && `, plus ${count(of.reservations)} reserved`}</p>
       ${of.free > of.available && html`<p class="quiet small">${count(of.available)} free, ${count(of.free - of.available)} withheld</p>`}
+      ${of.kept > 0 && html`<p class="quiet small" title="While a server is missing, no other device gets these addresses">${count(of.kept)} kept for absent devices</p>`}
     </div>`;
 }
 
