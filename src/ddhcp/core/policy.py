@@ -52,8 +52,8 @@ _HOST_ADDRESSES = AddressSet([(x << 24, x << 24 | 0xFFFFFF) for x in range(256) 
 class Probe(enum.Enum):
     """Which addresses are probed, by ARP or ICMP echo, before they are offered (RFC 2131 3.1).
 
-    ALWAYS: any that is new to the client. REUSED: those that another client had, or whose block came from another
-    node. Only with ALWAYS are free addresses probed in advance.
+    ALWAYS: any on which no lease of the client runs. REUSED: those that another client had, or whose block came from
+    another node. Only with ALWAYS are free addresses probed in advance.
     """
 
     NEVER = "never"
