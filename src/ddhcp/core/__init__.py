@@ -34,6 +34,7 @@ Each of these questions has one owner:
 * how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
 * how long an expired binding waits for its client: ``bindings/late_ends.py``
 * whether a grant came after a release: ``bindings/grant_order.py``
+* whether a peer has missed an edit: ``authority/edits.py``
 * what a lost server may have granted: ``authority/losses.py``, in the ledger
 * how long a wait lasts: ``FailoverTimes.wait_ends_at``; ``authority/waits.py`` says which addresses
 * which leases and reservations are one device, for people: ``../control_protocol/devices.py``

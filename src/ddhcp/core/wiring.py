@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..primitives.identifiers import Address, BlockIndex
 from .authority.authority import Authority
+from .authority.edits import Edits
 from .authority.losses import Losses
 from .authority.partners import Partners
 from .authority.standing import CURRENT, Standing
@@ -143,7 +144,8 @@ class Components(State):
         losses = self.losses = Losses(self, standing)
         partners = self.partners = Partners(self, standing, losses)
         waits = self.waits = Waits(self, standing, losses, partners)
-        authority = self.authority = Authority(self, standing, partners, waits)
+        edits = self.edits = Edits(self)
+        authority = self.authority = Authority(self, standing, partners, waits, edits)
 
         # membership: peer discovery and failure detection
         discovery = self.discovery = PeerDiscovery(self)
@@ -187,7 +189,7 @@ class Components(State):
         encoder = Encoder(self, standing, partners, waits)
         data_loss = self.data_loss = DataLoss(self, standing, losses)
         ledger_exchange = LedgerExchange(self, losses, partners, data_loss)
-        channels = self.channels = Channels(self, partners, detector, encoder, data_loss, ledger_exchange)
+        channels = self.channels = Channels(self, partners, edits, detector, encoder, data_loss, ledger_exchange)
         selector = self.selector = ReplicaSelector(self, placement, detector, channels)
 
         # bindings: all changes of lease records
@@ -203,7 +205,7 @@ class Components(State):
         self.address_space = AddressSpace(self, ownership)
         self.node_addresses = NodeAddresses(self, discovery, self.address_space)
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
-        self.ended_reservations = EndedReservations(self, losses, publisher, unclaimed)
+        self.ended_reservations = EndedReservations(self, edits, losses, publisher, unclaimed)
         granting = self._granting = Granting(
             self, partners, authority, lease_times, order, publisher, ack_gate, selector, termination
         )

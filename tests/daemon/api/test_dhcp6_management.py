@@ -335,7 +335,7 @@ def test_a_full_pool_and_its_unserved_client_are_reported(make):
     (row,) = server.json("subnets")["subnets6"]
     assert (row["size"], row["used"], sorted(row["servers"]), row["interfaces"]) == (256, 2, list(NAMES), ["client0"])
     assert server.json("status")["ipv6"]["addresses"]["available"] == row["available"] == 254
-    usage = {"size": 2, "used": 2, "free": 0, "free_here": 0, "available": 0, "level": "failing"}
+    usage = {"size": 2, "used": 2, "free": 0, "free_here": 0, "kept": 0, "available": 0, "level": "failing"}
     assert row["prefix_pools"] == [{"prefix": "2001:db8:2::/55", "length": 56, **usage}]
     assert re.search(r"2001:db8:2::/55 +/56 +2 +0 +100 %", server.ctl("subnets"))
     assert 'ddhcp_dhcp6_pool_free{pool="2001:db8:2::/55",subnet="2001:db8:1::/64"} 0.0' in server.http("/metrics")

@@ -2,12 +2,14 @@
 
 import contextlib
 import json
+import re
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import dotted
+from ddhcp.core import Pool, dotted
 from ddhcp.core import events as e
+from ddhcp.core.policy import Policy
 from ddhcp.ctl import top
 from ddhcp.daemon.api import latest_leases
 from ddhcp.dhcp import constants as c
@@ -22,7 +24,7 @@ DEVICE = mac(1).hex(":").upper()
 @pytest.fixture
 def start(tmp_path, monkeypatch):
     with contextlib.ExitStack() as resources:
-        yield lambda names=NAMES: ManagedLan6(tmp_path, monkeypatch, resources, names)
+        yield lambda names=NAMES, **settings: ManagedLan6(tmp_path, monkeypatch, resources, names, **settings)
 
 
 @pytest.fixture
@@ -325,12 +327,43 @@ def test_a_crash_beside_one_of_two_partners_does_not_hide_that_a_lease_has_run_o
     assert [state for state, _ in states_and_servers(lan.servers[1])] == ["kept"]
 
 
-def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(lan):
+@pytest.fixture
+def absent_regulars(start):
+    lan = start(pool=Pool(0x0A000080, 27, 8), policy=Policy())
+    for _ in range(2):
+        assert all(map(lan.boot, range(1, 17)))
+        lan.run_for(3 * 3600)
+    return lan
+
+
+def test_kept_addresses_are_counted(absent_regulars):
+    server = absent_regulars.servers[0]
+    assert [(row["free"], row["kept"]) for row in server.json("subnets")["subnets"]] == [(30, 16)]
+    assert re.search(r"free +kept +full.*\n.* 30 +16 +0 %", server.ctl("subnets"))
+    assert 'ddhcp_subnet_kept_addresses{subnet="10.0.0.128/27"} 16.0' in server.http("/metrics")
+
+
+def test_a_kept_address_can_be_released(absent_regulars):
+    lan = absent_regulars
+    lan.servers[0].ask("release", address=dotted(lan.held[1]))
+    lan.run_for(5)
+    assert not lan.nodes[1].inspect.is_kept(lan.held[1])
+
+
+def test_the_advice_names_a_longer_wait_for_kept_addresses(absent_regulars):
+    lan = absent_regulars
     assert lan.boot(1)
-    lan.keep_renewing([1], 5 * 3600)
+    lan.run_for(30)
+    lan.kill(1)
+    assert "kept ones" not in " ".join(lan.servers[0].ctl("status").split())
     lan.run_for(3 * 3600)
+    assert re.search(r"within 10m \d+s, and the kept ones within 2h", " ".join(lan.servers[0].ctl("status").split()))
+
+
+def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(absent_regulars):
+    lan = absent_regulars
     for server in lan.servers:
-        assert [state for state, _ in states_and_servers(server)] == ["expired"]
+        assert {state for state, _ in states_and_servers(server)} == {"expired"}
         for subject in (DEVICE, dotted(lan.held[1])):
             text = " ".join(said(server, subject))
             assert "is kept for that device for up to 4d" in text

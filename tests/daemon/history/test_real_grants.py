@@ -109,10 +109,12 @@ def test_a_lease_whose_address_stays_a_regulars_ends_at_its_expiry(site, asked):
     lan = site(2, HOUR_S)
     lan.sent_names = {1: b"laptop"}
     came_at = lan.lease(1, at=0)
-    lan.keep_renewing([1], 5 * HOUR_S, at=0)
+    residents = range(2, 17)  # they fill half of the range
+    assert all(lan.lease(device, at=1) for device in residents)
+    lan.reboot_servers()  # after which every device counts as a regular
     ends_at = lan.prolong(1) + HOUR_S
     hooks = []
-    lan.machines[0].daemon.runner.listeners.append(lambda call: hooks.append((call[0], lan.time())))
+    lan.machines[0].daemon.runner.listeners.append(lambda call: hooks.append((*call[:2], lan.time())))
     names = LocalLeases(lan.nodes[asked], lambda lease: b"", lambda: lan._enter(asked)[1])
     lan.run_for(HOUR_S - 10)
     assert any(page.leases for page in names.pages(0))
@@ -120,11 +122,10 @@ def test_a_lease_whose_address_stays_a_regulars_ends_at_its_expiry(site, asked):
     assert not any(page.leases for page in names.pages(0))
     assert lan.periods(asked, 1) == about(came_at, ends_at)
     lan.run_for(HOUR_S)
-    assert [
-        row.lease.state for row in lan.nodes[asked].snapshot(lan._enter(asked)[1]) if isinstance(row, SaveLease)
-    ] == ["kept"]
+    assert lan.nodes[asked].inspect.is_kept(lan.held[1])
     assert lan.periods(lan.alone(asked), 1) == about(came_at, ends_at)
-    assert hooks == [("release", pytest.approx(ends_at, abs=3))]
+    address = dotted(lan.held[1])
+    assert [call for call in hooks if address in call] == [("release", address, pytest.approx(ends_at, abs=3))]
 
 
 def test_a_lease_that_a_partner_out_of_reach_has_renewed_does_not_end_with_its_copy(site):

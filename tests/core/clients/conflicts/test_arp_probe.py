@@ -82,14 +82,17 @@ def test_b8_a_repeated_discover_does_not_probe_again() -> None:
     assert segment.replies[-1].address == bound
 
 
-def test_b8_new_addresses_own_addresses_and_requests_need_no_probe() -> None:
+def test_b8_new_addresses_running_leases_and_requests_need_no_probe() -> None:
     """RFC 2131 3.1 step 4, 3.2 step 2: the client itself may answer."""
-    segment, bound = released_address()
+    segment = Segment()
+    bound = segment.lease(2)
+    segment.pass_time(60)
+    probed = [probe.address for probe in probes(segment)].count(bound)
     segment.ask(discover(3), wait_s=0)
     segment.ask(discover(2, o50=bound), wait_s=0)
     segment.ask(request(2, o50=bound, o54=SERVER), wait_s=0)
     segment.ask(request(2, o50=bound), wait_s=0)
-    assert bound not in {probe.address for probe in probes(segment)}
+    assert [probe.address for probe in probes(segment)].count(bound) == probed
 
 
 @pytest.mark.parametrize("mode", Probe)
