@@ -114,9 +114,7 @@ class Edits(Component):
         ledger.hosts_edited_at = now
         for row in ledger.rows.values():
             row.hosts_known_at = min(row.hosts_known_at, now - _JUST_BEFORE_S)
-        ledger.is_unsaved = True
-        if new.hosts.digest != ledger.own.hosts_digest:
-            self.tell_hosts()
+        self.tell_hosts()  # also if the digest stays: the ledger follows the new subnet list, and has that compared
         return ended
 
     def tell_hosts(self) -> None:

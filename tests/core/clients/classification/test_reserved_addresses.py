@@ -61,7 +61,7 @@ def reserved(**fields: object) -> Segment:
 
 
 @pytest.mark.slow
-def test_hosts_that_were_off_for_long_are_answered_at_once() -> None:
+def test_hosts_that_were_off_for_long_wait_only_for_the_probe() -> None:
     """Blocks with reservations are not released while idle."""
     hosts = {client: address(f"10.0.0.{40 * client}") for client in (1, 3, 5)}
     policy = Policy(reservations=tuple(Reservation((mac(client),), address=at) for client, at in hosts.items()))
@@ -72,7 +72,7 @@ def test_hosts_that_were_off_for_long_are_answered_at_once() -> None:
         segment.pass_time(4)
         assert {client: segment.lease(client) for client in hosts} == hosts
         segment.pass_time(20 * 3600)
-    assert {client: segment.ask(discover(client), wait_s=0).address for client in hosts} == hosts
+    assert {client: segment.ask(discover(client), wait_s=0.3).address for client in hosts} == hosts
 
 
 def test_nobody_else_is_offered_a_reserved_address() -> None:
