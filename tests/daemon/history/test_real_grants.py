@@ -7,7 +7,6 @@ import pytest
 
 from ddhcp.core import dotted
 from ddhcp.core import events as e
-from ddhcp.core.effects import SaveLease
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.records import StoredLease
 from ddhcp.daemon.cluster.history_exchange import HistoryExchange
