@@ -45,7 +45,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: bench-setup evaluation flood fuzz kill-test mutation performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
 .PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
-.PHONY: test-models test-flood test-programs
+.PHONY: test-models test-flood test-programs quick-programs
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -133,8 +133,11 @@ demo: venv ## watch a client keep its address while it roams through a mesh of t
 	@tools/as-owner tools/unpack demo || echo "Going on with the programs that this machine has."
 	@./network-test demo
 
-test: $(VENV)/test.stamp ## run the quick tests, with real DHCP clients in network namespaces
+quick-programs:
 	@tools/as-owner tools/unpack test || echo "Going on with the programs that this machine has."
+
+test: ## run the quick tests, with real DHCP clients in network namespaces
+	@$(MAKE) --no-print-directory --jobs 2 $(VENV)/test.stamp quick-programs
 	@PYTHONPATH=tests tools/as-owner --stay-root $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
 test-all: ## run .ci/run with all repetitions and a fresh seed (as root; DDHCP_SEED=N repeats a run, STAGES=... a part)

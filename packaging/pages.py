@@ -39,7 +39,7 @@ PROGRAMS: tuple[tuple[str, Callable[[], argparse.ArgumentParser], int, str], ...
     ("ddhcp", daemon_parser, 8, "distributed DHCP server"),
     ("ddhcpctl", ctl_parser, 8, "inspect and manage a running ddhcp swarm"),
     ("ddhcp-import", import_parser, 8, "import another DHCP server's configuration and leases"),
-    ("ddhcp-install", install_parser, 8, "install the systemd unit after pip, pipx or uv"),
+    ("ddhcp-install", install_parser, 8, "install the systemd unit after uv, pip or pipx"),
     ("ddhcp-plan", plan_parser, 1, "recommend pool size and block size for a mesh"),
     ("network-test", testbed_parser, 1, "try ddhcp in network namespaces"),
 )

@@ -26,6 +26,7 @@ def filled(seed):
 
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("come_after_s", [60, 1500], ids=["while the peers time out", "afterwards"])
+@pytest.mark.first_case_quick
 def test_an_island_that_outgrows_its_share_shares_no_address_with_the_growing_mainland(come_after_s, seed):
     mesh = filled(seed)
     island = min(range(NODES), key=lambda node: len(free_share(mesh, node)))
