@@ -108,14 +108,54 @@ def test_a_class_keeps_its_text_and_the_heading_gets_the_focus_after_its_deletio
     expect(page.locator("h1")).to_be_focused()
 
 
-def test_a_text_is_refused_after_an_edit_elsewhere(site, page):
+def test_a_draft_survives_an_edit_elsewhere(site, page):
     go(page, "text")
     editor = page.get_by_label("Shared configuration")
     editor.fill(editor.input_value().replace('"30d"', '"40d"'))
     site[1].run("ddhcpctl config set lease-time=3h")
     expect(page.get_by_text("Somebody else has changed")).to_be_visible()
-    review(page, "Review")
-    expect(page.locator("#change .error")).to_contain_text("nothing was applied")
+    press(page, "Discard edits")  # nobody confirms that
+    expect(review(page, "Review")).to_contain_text("1 changed")
+    confirm(page)
+    assert '"40d"' in shared(site)
+    assert '"3h"' in shared(site)
+
+
+def test_a_successor_takes_a_reservation_over_and_releases_its_address(site, page):
+    old, new = client(7, "old"), client(8, "new")
+    assert site[0].lease([old, new])
+    address = dotted(old.address)
+    site[0].crowd.clients.clear()
+    site[1].run(f"ddhcpctl reserve {address} --name printer")
+    go(page, f"devices/{dotted(new.address)}")
+    review(page, "Reserve", {"address": address})
+    expect(page.locator("#change .error")).to_contain_text("(printer)")
+    press(page, "Take over its reservation")
+    expect(page.locator("#review")).to_contain_text("b8:27:eb:00:01:08", ignore_case=True)
+    confirm(page)
+    page.locator("#move").get_by_role("button", name=f"Release {address}").click()
+    press(page, "Release")
+    expect(page.locator("#notice")).to_contain_text(f"{address} released")
+
+
+def test_input_is_not_dropped_and_a_lost_answer_is_no_failure(page):
+    go(page, "classes")
+    go(page, "subnets")
+    review(page, "Add subnet", {"network": "10.9.0.0/24", "relays": "10.9.0.1"})
+    expect(page.locator("#review")).to_contain_text("1 added")
+    with page.expect_event("dialog") as asked:
+        page.evaluate("history.back()")
+    asked.value.dismiss()
+    expect(page.locator("h1")).to_have_text("Subnets")
+    held = []
+    page.route("**/config/entries", lambda route: held.append(route), times=1)
+    press(page, "Apply")
+    expect(page.get_by_role("button", name="Cancel")).to_be_disabled()
+    held[0].fetch()
+    held[0].abort()
+    expect(page.locator("#change .error")).to_contain_text("may have been made")
+    press(page, "Review")
+    expect(confirm(page)).to_contain_text("Nothing has changed")
 
 
 def test_a_refused_device_keeps_its_name_when_it_is_reserved(site, page):

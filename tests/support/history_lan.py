@@ -18,6 +18,7 @@ from ddhcp.daemon.cluster import dispatcher
 from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.history import backfill, query, recorder
 from ddhcp.daemon.hooks.runner import Hooks
+from ddhcp.daemon.http import devices
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.loop import CLOCK_SET_WITHIN_S
 from ddhcp.daemon.runtime.deferred import Deferred, settled
@@ -37,7 +38,7 @@ POOL = Pool(0x0A000080, 27, 8)
 
 def replace_clocks(patch, wall_time, boot_time):
     """Let the lease history and the store read the time from these functions."""
-    for module in (backfill, query):
+    for module in (backfill, query, devices):
         patch.setattr(module, "time", SimpleNamespace(time=wall_time))
     patch.setattr(recorder, "time", wall_time)
     for module in (database, history, history_writer):

@@ -75,7 +75,8 @@ class OptionalParts:
 
     def close(self) -> None:
         """Release the resources of the open parts."""
-        for part in (self._http, self.names, self.routes, self.request_queue):
+        # The queue comes first, so that waiting HTTP requests are told that the daemon is stopping.
+        for part in (self.request_queue, self._http, self.names, self.routes):
             if part is not None:
                 part.close()
 

@@ -130,7 +130,7 @@ def test_a_reserved_host_name_overrides_the_clients_own(host: Host) -> None:
     found = {row["address"]: row["hostname"] for row in host.all("leases", "leases")}
     assert found == {first: "camera", second: "desk", third: "silent"}
     assert [row["address"] for row in host.all("leases", "leases", search="CAMera")] == [first]
-    assert host.all("leases", "leases", search="esp_") == []
+    assert len(host.all("leases", "leases", search="esp_")) == 1  # by the name that it sends
     assert host.ask("explain", subject=first)["lease"]["hostname"] == "camera"  # type: ignore[index]
     host.feed_event(e.Reconfigure(CONFIG))
     assert host.ask("explain", subject=first)["lease"]["hostname"] == "ESP_0A0B0C"  # type: ignore[index]

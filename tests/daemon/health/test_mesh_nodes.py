@@ -101,6 +101,18 @@ def test_the_table_counts_a_roamed_device_where_it_is_and_sorts_and_filters(conf
     assert mesh.hosts[0].ask("subnets")["subnets"][0]["redundancy"]["mesh"]
 
 
+def test_the_verdict_says_whom_a_dead_node_leaves_without_service():
+    mesh = Mesh()
+    lease(mesh.swarm, MILL, 1)
+    assert mesh.hosts[0].status()["devices"]["level"] == "ok"
+    mesh.kill_mill()
+    mesh.swarm.run_for(1200)
+    for host in mesh.hosts[:MILL]:
+        devices = host.status()["devices"]
+        assert devices["level"] == "warning"
+        assert devices["text"].startswith("Unless mill still runs, devices there get no address")
+
+
 def test_a_list_that_is_cut_short_keeps_the_missing_nodes():
     mesh = Mesh()
     mesh.kill_mill()

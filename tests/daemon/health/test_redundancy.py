@@ -321,7 +321,7 @@ def test_retire_prints_the_wait_as_peer_down_does(capsys) -> None:
 
 
 @pytest.mark.parametrize(
-    ("was_off", "cure"), [(False, "The wait ends by itself"), (True, "`ddhcpctl end-wait` is safe")]
+    ("was_off", "cure"), [(False, "The wait ends by itself"), (True, "`ddhcpctl end-wait` frees them now")]
 )
 def test_clients_that_go_unanswered_in_a_wait_are_reported_with_its_cure(was_off, cure) -> None:
     lan = pair()

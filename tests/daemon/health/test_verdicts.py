@@ -423,7 +423,7 @@ def test_an_island_says_that_it_serves_new_devices_but_not_those_that_have_roame
     mesh.live(int(visitor.expires_at - mesh.now) - 5)
     devices = Host(mesh, 3).status()["devices"]
     assert (devices["known"], devices["new"], devices["level"]) == ("some", "all", "warning")
-    assert devices["text"] == "Some known devices may get no renewal. New ones get addresses."
+    assert devices["text"].endswith("Elsewhere: Some known devices may get no renewal. New ones get addresses.")
     (new,) = mesh.arrive(3)
     mesh.live(10)
     assert new.number in mesh.held()

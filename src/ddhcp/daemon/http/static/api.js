@@ -3,6 +3,7 @@
 import { askForToken, keepToken, session } from "./session.js";
 
 export const TIMEOUT_MS = 60000;
+export const NOT_RESPONDING = "The daemon is not responding.";
 
 // Resolves to the Response. Without `timeoutMs` it may stream forever.
 async function request(path, { method = "GET", body, timeoutMs, secret = session.get().token } = {}) {
@@ -18,7 +19,7 @@ async function request(path, { method = "GET", body, timeoutMs, secret = session
   try {
     response = await fetch(url, { method, body, headers, signal: timeoutMs && AbortSignal.timeout(timeoutMs), cache: "no-store" });
   } catch {
-    throw new Error("The daemon is not responding.");
+    throw Object.assign(new Error(NOT_RESPONDING), { isUnanswered: true });
   }
   if (response.ok) return response;
   const failure = await response.json().catch(() => null); // a reverse proxy's error page is not JSON

@@ -1,6 +1,6 @@
 // Entry point: the frame around the pages, and signing in.
 
-import { get, read, saveFile, signIn } from "./api.js";
+import { get, NOT_RESPONDING, read, saveFile, signIn } from "./api.js";
 import { ChangeDialog, Input } from "./change.js";
 import { poll, refresh, status } from "./data.js";
 import { followEvents } from "./events.js";
@@ -15,7 +15,7 @@ import { Classes, Settings } from "./pages/policy.js";
 import { Servers } from "./pages/servers.js";
 import { Subnet, Subnets } from "./pages/subnets.js";
 import { Text } from "./pages/text.js";
-import { Dialog, Head, Notice, Pill, showNotice } from "./parts.js";
+import { Dialog, dismissNotice, Head, Notice, Pill, showNotice } from "./parts.js";
 import { href, route } from "./route.js";
 import { askForToken, session, signOut } from "./session.js";
 import { toggleTheme } from "./theme.js";
@@ -160,6 +160,7 @@ function onStatus(result) {
   const isBack = result.data && status.get().error;
   status.set(result.error ? { ...status.get(), ...result } : { ...result, at: Date.now() / 1000 });
   if (isBack) refresh(false);
+  if (isBack) dismissNotice(NOT_RESPONDING);
   if (isBack && token && !caller) signIn(token).catch(console.warn);
 }
 

@@ -4,12 +4,14 @@ import { send } from "./api.js";
 import { refresh } from "./data.js";
 import { Difference, totals } from "./difference.js";
 import { count, duration, nodeName, plain, plural, serverState, shortList } from "./format.js";
+import { readable } from "./inherited.js";
 import { Dialog, Prose, showNotice } from "./parts.js";
 import { askForToken, keepPerson, session } from "./session.js";
 import { html, shared, useEffect, useRef, useState } from "./view.js";
 
 const MAX_FILE_BYTES = 4 << 20; // the daemon closes the connection on a larger body, which hides its answer
 const UNCONFIRMED = { "opted-out": "opted out", older: "not known to run ddhcp", "no-key": "no swarm key" };
+const UNANSWERED = "No answer came, so the change may have been made. It is safe to try again.";
 const OVERTAKEN = "Somebody else has changed the configuration meanwhile. Their change stays, except as shown here.";
 
 const current = shared(null);
@@ -21,9 +23,18 @@ let opened = 0;
 // - isWhole: the request replaces or undoes whatever is there, so it cannot be repeated on top of somebody else's change.
 // - isImmediate: the request is no change of the configuration, so there is no difference to review.
 // - isReady: the fields are filled in, so the review starts at once.
+// - offer(error): renders what helps after a refusal. `error.entered` has the inputs.
 // - onDone(answer), and onProblems(problems), which takes over the errors in a document.
-export const openChange = (change) => current.set({ ...change, key: ++opened });
-addEventListener("hashchange", () => current.set(null)); // Back must not leave a form open over another page
+export const openChange = (change) => current.set({ ...change, key: ++opened, hash: location.hash });
+export const mayDiscard = () => window.confirm("Discard what you have entered?");
+
+// Back must not leave a form open over another page.
+addEventListener("hashchange", () => {
+  const change = current.get();
+  if (!change || change.hash === location.hash) return;
+  if (change.isEdited && !mayDiscard()) location.hash = change.hash;
+  else current.set(null);
+});
 
 export function checkedFile(file) {
   if (file.size > MAX_FILE_BYTES) throw new Error(`${file.name} is larger than ${MAX_FILE_BYTES >> 20} MiB.`);
@@ -36,7 +47,7 @@ export const Input = ({ label, ...attributes }) => html`
 function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocker, ignored = [], ignored_columns: columns = [], ignored_rows: rows = [], ignored_cells: cells = [] }) {
   return [
     ...warnings.map((text) => `Warning: ${text}.`),
-    overrides.length && `These keep their own value: ${shortList(overrides.map(({ where, value }) => `${where} (${value})`))}.`,
+    overrides.length && `These keep their own value: ${shortList(overrides.map(({ key, where, value }) => `${where} (${readable(key, value)})`))}.`,
     warning,
     blocker && `${blocker.address} is still leased to ${blocker.hostname || blocker.mac} for up to ${duration(blocker.expires_in_s)}.`,
     columns.length && `Columns left out: ${columns.join(", ")}.`,
@@ -87,7 +98,7 @@ function Review({ answer }) {
   return html`
     ${answer.isOvertaken && html`<p class="warning">${OVERTAKEN}</p>`}
     <p><strong>${totals(answer)}.</strong> ${hit === 0 && !answer.clients_at_risk && !answer.warnings?.length && "No client loses its address."} ${contentsOf(answer)}</p>
-    ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} /></p>`)}
+    ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} isPreview /></p>`)}
     ${hit > 0 && html`<${Affected} id="affected" total=${hit} affected=${answer.affected} outcome="will not be renewed" />`}
     ${answer.clients_at_risk > 0 && html`<${Affected} id="at-risk" total=${answer.clients_at_risk} affected=${answer.at_risk} outcome="may be lost" />`}
     <${Difference} ...${answer} />`;
@@ -115,7 +126,9 @@ function Change({ change }) {
   const { person, caller } = session.use();
   const [{ review, error, isBusy }, setState] = useState({});
   const [asksForName] = useState(!person && !caller?.named && !change.isImmediate);
-  const [form, outcome, latest, isEdited] = [useRef(), useRef(), useRef(0), useRef(false)];
+  const [form, outcome, latest] = [useRef(), useRef(), useRef(0)];
+  const isFinal = change.isImmediate || review;
+  const isApplying = Boolean(isBusy && isFinal); // too late to cancel
   const isOpen = () => current.get() === change;
   const close = () => isOpen() && current.set(null);
 
@@ -135,11 +148,12 @@ function Change({ change }) {
         refresh(true);
       } else if (number === latest.current) setState(result);
     } catch (failure) {
+      if (failure.isUnanswered) failure.message = isFinal ? UNANSWERED : "No answer came. Try again.";
       if (failure.status === 401) askForToken(false);
       if (failure.problems && change.onProblems) {
         close();
         change.onProblems(failure.problems);
-      } else if (isOpen()) setState({ error: failure });
+      } else if (isOpen()) setState({ error: Object.assign(failure, { entered: Object.fromEntries(data) }) });
       else showNotice(`${change.title}: ${failure.message}`, true);
     }
   }
@@ -148,15 +162,15 @@ function Change({ change }) {
   function onInput({ target }) {
     if (target.name === "person") return;
     latest.current++;
-    isEdited.current = true;
+    change.isEdited = true;
     setState({});
   }
 
   function onKeyDown(event) {
     if (event.key === "Enter" && event.repeat) event.preventDefault(); // a held key would skip the review
-    if (event.key === "Escape" && isEdited.current) {
+    if (event.key === "Escape" && (change.isEdited || isApplying)) {
       event.preventDefault();
-      if (window.confirm("Discard what you have entered?")) close();
+      if (!isApplying && mayDiscard()) close();
     }
   }
 
@@ -169,7 +183,6 @@ function Change({ change }) {
     if (wrong) wrong.focus();
     else if ((error || review) && !isPinned) outcome.current.scrollIntoView({ block: "nearest" });
   }, [review, error]);
-  const isFinal = change.isImmediate || review;
   const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0 || review?.clients_at_risk > 0 || review?.warnings?.length > 0);
   return html`
     <${Dialog} id="change" title=${change.title} onClose=${close} onKeyDown=${onKeyDown}>
@@ -180,10 +193,11 @@ function Change({ change }) {
         <div class="decision">
           <div ref=${outcome} class="outcome">
             <div id="review" role="status">${review && html`<${Review} answer=${review} />`}</div>
-            <p class="error" role="alert">${error?.message.split("\n").map((line, at) => html`${at > 0 && "\n"}<${Prose} text=${line} />`)}</p>
+            <p class="error" role="alert">${error?.message.replace(" (--prune)", "").split("\n").map((line, at) => html`${at > 0 && "\n"}<${Prose} text=${line} />`)}</p>
+            ${error && change.offer?.(error)}
           </div>
           <div class="actions">
-            <button type="button" onClick=${close}>Cancel</button>
+            <button type="button" disabled=${isApplying} onClick=${close}>Cancel</button>
             <button type="submit" class=${isRisky ? "danger" : "primary"} aria-disabled=${Boolean(isBusy)} onClick=${ignoreDoubleClick}>
               ${isBusy ? "Working…" : isFinal ? change.action : "Review"}
             </button>

@@ -51,9 +51,9 @@ export function Difference({ changes, changes_left_out: leftOut }) {
     <ul class="difference">
       ${shown.map((change, at) => html`
         ${(!at || headingOf(change) !== headingOf(shown[at - 1])) && html`<li class="subject">${plain(headingOf(change))}</li>`}
-        ${change.fields.map(({ name, title, before, after }) => html`
+        ${change.fields.map(({ name, title, before, after, default: usual }) => html`
           <${Line} sign="−" name=${title} value=${withUnit(name, before)} other=${withUnit(name, after)} />
-          <${Line} sign="+" name=${title} value=${withUnit(name, after)} other=${withUnit(name, before)} />`)}`)}
+          <${Line} sign="+" name=${title} value=${usual ? `${readable(name, usual)} (default)` : withUnit(name, after)} other=${withUnit(name, before)} />`)}`)}
       ${more > 0 && html`<li>… and ${count(more)} more</li>`}
     </ul>`;
 }

@@ -2,9 +2,11 @@
 
 import { get, withQuery } from "./api.js";
 import { openChange } from "./change.js";
+import { useData } from "./data.js";
 import { plain } from "./format.js";
 import { flat, inheritance, readable } from "./inherited.js";
-import { Facts, Prose } from "./parts.js";
+import { Button, Facts, Prose } from "./parts.js";
+import { href } from "./route.js";
 import { html, shared, useEffect, useState } from "./view.js";
 
 const SUGGESTED_OPTIONS = { global: ["routers", "dns-servers"], subnet: ["dns-servers"] };
@@ -109,6 +111,17 @@ function Fields({ schema, form, values, local, needed, inherit, error }) {
     </div>`;
 }
 
+// If another device's reservation has the wanted address, offers to move it to this device, as for a replaced printer.
+function Takeover({ error, own }) {
+  const { mac, address } = error.entered;
+  const { version, entries = [] } = useData(entriesPath("reservation", address), { everyMs: 600000 }).data ?? {};
+  const entry = entries.find(({ key, values }) => key !== own && values.mac && values.address?.split(", ").includes(address));
+  if (!entry) return null;
+  const name = plain(entry.values.name ?? entry.values.hostname ?? entry.values.mac);
+  const run = () => editEntry({ form: "reservation", title: `Take over the reservation of ${name}`, version, entry, preset: { mac }, isReady: true });
+  return html`<p><a href=${href("devices", address)}>${name}</a> has that address. <${Button} class="small" run=${run}>Take over its reservation<//></p>`;
+}
+
 function changedOptions(data, table, before = {}) {
   const texts = data.getAll(`${table} value`).map((text) => text.trim());
   const rows = data.getAll(`${table} name`).map((name, at) => [name.trim(), texts[at]]).filter(([, text]) => text);
@@ -149,6 +162,7 @@ export async function editEntry({ form, title, version, entry = { values: {}, lo
     title,
     version,
     help: `${help.split(/(?<=\.) /)[0]} Separate the items of a list with commas.`,
+    offer: (error) => error.about === "address" && error.entered.mac && html`<${Takeover} error=${error} own=${entry.key} />`,
     fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} needed=${needed} inherit=${inherit} error=${error} />`,
     request(data) {
       const changed = changedValues(data, fields, entry.values);
@@ -166,7 +180,7 @@ export function EntryFacts({ entry, without = [] }) {
   useEffect(() => void loadSchema().catch(console.warn), []);
   const titleOf = (key) => {
     const known = key.startsWith("options.") ? schema?.options : schema?.forms[entry.key.split(" ")[0]].fields;
-    return known?.find(({ name }) => name === key.replace(/^options\./, ""))?.title ?? key;
+    return known?.find(({ name }) => name === key.replace(/^options\./, ""))?.title ?? key.replace(/^options\./, "Option ");
   };
   const own = flat(entry.local).map(([name, text]) => [name, `${text} (this server's file)`]);
   const rows = [...new Map([...flat(entry.values), ...own])].filter(([name]) => !without.includes(name));

@@ -78,8 +78,19 @@ export function ShowMore({ table, limit, total, onClick }) {
   return total > limit && html`<button type="button" onClick=${showMore}>Show more</button>`;
 }
 
-// Text of the daemon, in which commands stand between backquotes.
-export const Prose = ({ text }) => plain(text).split("`").map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
+// By the words that begin a command line: a function of its argument that returns the [text, action] of a button.
+export const BUTTONS = {};
+
+function Command({ line, isPreview }) {
+  const [, words, argument] = line.match(/^ddhcpctl (.*) (\S+)$/) ?? [];
+  if (!useMayChange() || !Object.hasOwn(BUTTONS, words)) return html`<code>${line}</code>`;
+  const [text, run] = BUTTONS[words](argument);
+  return html`<${Button} class="small" run=${run} disabled=${isPreview} title=${isPreview && "Apply this change first"}>${text}<//>`;
+}
+
+// Text of the daemon, in which commands stand between backquotes. `isPreview`: it is about a change that is yet to come.
+export const Prose = ({ text, isPreview }) =>
+  plain(text).split("`").map((part, at) => (at % 2 ? html`<${Command} line=${part} isPreview=${isPreview} />` : part));
 
 // `rows`: [name, value]. Rows without a value are left out.
 export const Facts = ({ rows }) => html`
@@ -91,21 +102,23 @@ export const percentUsed = ({ free, size, available }) => (available ? (100 * (s
 export function Usage({ of, name }) {
   if (!of.size) return html`<p class="usage quiet small">No dynamic addresses, ${count(of.reservations ?? 0)} reserved</p>`;
   const percent = percentUsed(of);
+  const kept = Number.isSafeInteger(of.size) ? of.size - of.used - of.free : 0;
   const size = of.size >= 1e12 ? of.size.toExponential(0) : count(of.size);
   return html`
     <div class="usage">
       <div class="meter" role="meter" aria-label=${`Use of ${name}`} aria-valuenow=${Math.floor(percent)} data-level=${of.level}>
         <div style=${{ width: `${Math.ceil(percent)}%` }} />
       </div>
-      <p class="quiet small">${count(of.used)} of ${size} used${of.reservations > 0 && `, plus ${count(of.reservations)} reserved`}</p>
+      <p class="quiet small">${count(of.used)} of ${size} used${kept > 0 && `, ${count(kept)} kept for former clients`}${of.reservations > 0 && `, plus ${count(of.reservations)} reserved`}</p>
       ${of.free > of.available && html`<p class="quiet small">${count(of.available)} free, ${count(of.free - of.available)} withheld</p>`}
       ${of.kept > 0 && html`<p class="quiet small" title="While a server is missing, no other device gets these addresses">${count(of.kept)} kept for absent devices</p>`}
     </div>`;
 }
 
-// A change may remove the button that led to it, also a moment later. The heading then gets the focus.
+// A change may remove the button that led to it, also a moment later. Its row or the heading then gets the focus.
 function returnFocus(opener) {
-  const toHeading = () => document.querySelector("h1")?.focus({ preventScroll: true });
+  const link = opener?.closest("tr")?.querySelector("a");
+  const toHeading = () => (link?.isConnected ? link : document.querySelector("h1"))?.focus({ preventScroll: true });
   if (!opener?.isConnected) return toHeading();
   const observer = new MutationObserver(() => {
     if (document.activeElement === opener) return;
@@ -144,6 +157,8 @@ export function showNotice(text, isWarning) {
   notice.set({ text, level: isWarning ? "warning" : "ok", shownAt: location.hash });
   if (!isWarning) noticeTimer = setTimeout(() => notice.set(null), NOTICE_MS);
 }
+
+export const dismissNotice = (text) => notice.get()?.text.endsWith(text) && notice.set(null);
 
 export function Notice() {
   const shown = notice.use();

@@ -16,7 +16,7 @@ const NODE_EVENTS = { lost: "contact lost", back: "back in contact", joined: "jo
 const EMPTY = "Devices that arrive or roam will appear here, and nodes that are lost or back.";
 
 export const FreeAddresses = ({ size, free, available }) => size > 0 && html`
-  <li id="free-total"><strong>${count(available)}</strong> free addresses</li>
+  <li id="free-total"><strong>${count(available)}</strong> free ${available === 1 ? "address" : "addresses"}</li>
   ${free > available && html`
     <li id="withheld-total" title="Unused, but this server cannot lease them now"><strong>${count(free - available)}</strong> withheld</li>`}`;
 

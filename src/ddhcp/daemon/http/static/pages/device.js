@@ -5,7 +5,7 @@ import { Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, dateAndTime, duration, INFINITE_S, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, entryRequest, removeEntry } from "../forms.js";
-import { Action, Empty, Facts, Head, Loading, Panel, Pill, Prose } from "../parts.js";
+import { Action, BUTTONS, Empty, Facts, Head, Loading, Panel, Pill, Prose } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html } from "../view.js";
 
@@ -33,7 +33,7 @@ export function State({ device }) {
 export function lastSeen({ heard_ago_s: ago, leases }) {
   if (ago !== null) return [`${duration(ago)} ago`];
   if (!leases.length) return ["no lease", "No server has a lease for this device."];
-  return ["unknown", "Unknown. Its server is silent, or has restarted or taken over since the last renewal. Times of renewals are not stored."];
+  return ["unknown", "Unknown. Its server is silent, or has restarted or taken over since the last renewal. The history has no renewal either."];
 }
 
 // A server without the swarm key refuses a reservation that contains a label.
@@ -79,7 +79,7 @@ function denialRequest(method, subjects) {
 export const deny = (mac) => openChange({
   title: "Deny a device",
   help: DENIAL,
-  fields: () => html`<${Input} label=${mac.startsWith("id:") ? "Client identifier" : "MAC address"} name="mac" defaultValue=${mac} required placeholder="02:00:5e:10:00:01" />`,
+  fields: () => html`<${Input} label=${mac.startsWith("id:") ? "Client identifier" : "MAC address"} name="mac" defaultValue=${mac} required pattern="\\s*[^\\s,].*" placeholder="02:00:5e:10:00:01" />`,
   isReady: Boolean(mac),
   request: (data) => denialRequest("PUT", data.get("mac")),
   action: "Deny",
@@ -138,11 +138,13 @@ function setName(device, { version, entries }) {
 }
 
 async function release(lease) {
-  // Naming the holder protects another client that got the address while the dialog was open.
-  const holder = new URLSearchParams(lease.duid ? { duid: lease.duid } : { mac: lease.mac, client_id: lease.client_id ?? "" });
-  const request = { method: "DELETE", path: `leases/${lease.address}?${holder}` };
+  const path = `leases/${lease.address}`;
   // The dialog reports a failure, when it sends the request itself.
-  const { warning = "" } = await send({ ...request, path: `${request.path}&dry_run=true` }).catch(() => ({}));
+  const { warning = "", ...found } = await send({ method: "DELETE", path, query: { dry_run: true } }).catch(() => ({}));
+  // Naming the holder protects another client that got the address while the dialog was open.
+  const { duid, mac } = { ...found, ...lease };
+  const holder = new URLSearchParams(duid ? { duid } : { mac: mac ?? "", ...(lease.state && { client_id: lease.client_id ?? "" }) });
+  const request = { method: "DELETE", path: `${path}?${holder}` };
   openChange({
     title: `Release ${lease.address}`,
     help: `The device is not notified, and may use the address until it next renews. ${warning}`,
@@ -154,11 +156,14 @@ async function release(lease) {
   });
 }
 
-function until({ state, expires_in_s: left }) {
+BUTTONS.release = (address) => [`Release ${address}`, () => release({ address })];
+BUTTONS["deny --remove"] = (mac) => [`Allow ${mac}`, () => allow({ id: mac, reserved_macs: [] }, mac)];
+
+function until({ state, expires_in_s: left, at_most: isLimit }) {
   if (left < 0) return `ended ${duration(-left)} ago`;
   if (state !== "leased") return null;
   if (left >= INFINITE_S) return "never expires";
-  return html`${dateAndTime(Date.now() / 1000 + left)} <span class="quiet left">${duration(left)} left</span>`;
+  return html`${dateAndTime(Date.now() / 1000 + left)}${isLimit && " at the latest"} <span class="quiet left">${isLimit && "at most "}${duration(left)} left</span>`;
 }
 
 // `options`: the router and DNS servers that the viewed server gives to this device.
@@ -273,7 +278,7 @@ function DenyOrAllow({ device, entries }) {
 
 // The history knows addresses, MAC addresses, DUIDs and host names, but no labels or client identifiers.
 function nameInHistory(subject, device) {
-  if (!device || device.leases.some(({ address }) => address === subject)) return subject;
+  if (!device || [...device.leases.map(({ address }) => address), ...device.reserved].includes(subject)) return subject;
   const isByMac = device.mac && !isByClientId(device) && !device.leases.some(({ called }) => called);
   return (isByMac ? device.mac : device.addresses[0] ?? device.duid) ?? subject;
 }

@@ -26,8 +26,8 @@ const MISSING = {
   endless: "did not finish its list",
 };
 
-async function download(path, name) {
-  const response = await read(withQuery(path, { family: status.get().data?.ipv6 ? "all" : "" }), { timeoutMs: TIMEOUT_MS });
+async function download(path, name, search) {
+  const response = await read(withQuery(path, { search, family: status.get().data?.ipv6 ? "all" : "" }), { timeoutMs: TIMEOUT_MS });
   // Excel reads UTF-8 only after a byte order mark. text() drops one that is there already.
   saveFile(new Blob(["\ufeff", await response.text()], { type: "text/csv" }), name);
   const omitted = response.headers.get("ddhcp-omitted");
@@ -54,7 +54,7 @@ function gapsOf(nodes) {
 function timeLeft({ leases }) {
   const lease = leases.find(({ state }) => state === "leased");
   if (!lease) return null;
-  return lease.expires_in_s >= INFINITE_S ? "never expires" : `${duration(lease.expires_in_s)} left`;
+  return lease.expires_in_s >= INFINITE_S ? "never expires" : `${lease.at_most ? "at most " : ""}${duration(lease.expires_in_s)} left`;
 }
 
 let place = null; // {hash, row}: where the reader of a list goes on, after Back
@@ -179,7 +179,7 @@ export function Devices({ query: { search, show: chosen, subnet, node, sort, des
     <//>
     ${address && html`<${History} key=${address} subject=${address} at=${at} title=${`Who had ${plain(address)}`} />`}
     <div class="tools">
-      <${Button} run=${() => download("clients.csv", "clients.csv")}>Export leases<//>
+      <${Button} run=${() => download("clients.csv", "clients.csv", search?.trim())}>Export leases<//>
       <${Button} run=${() => download("hosts.csv", "reservations.csv")}>Export reservations<//>
     </div>`;
 }

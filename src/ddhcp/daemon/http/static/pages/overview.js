@@ -36,13 +36,13 @@ async function runCheck() {
   }
 }
 
-function CheckResult({ check: { servers, subnets, findings, time, outdated }, problems }) {
+function CheckResult({ check: { servers, subnets, findings, time, outdated, untested }, problems }) {
   const names = servers.map(({ name, state }) => plain(name) + (state === "checked" ? "" : ` (${state})`));
   const nothing = problems.length ? "nothing further found" : "nothing found";
   const result = findings.length ? plural(findings.length, "finding") : nothing;
   const text = outdated
     ? `The check of ${dateAndTime(time)} is outdated.${findings.length ? " It had found:" : ""}`
-    : `Checked ${plural(subnets, "subnet")} on ${shortList(names)} at ${dateAndTime(time)}: ${result}.`;
+    : `Checked ${plural(subnets, "subnet")} on ${shortList(names)} at ${dateAndTime(time)}: ${result}. ${untested ?? ""}`.trim();
   return html`<p id="check-result">${text}</p>`;
 }
 

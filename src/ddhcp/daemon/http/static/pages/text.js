@@ -1,6 +1,6 @@
 // The shared configuration as TOML, in an editor that shows errors at their lines.
 
-import { openChange } from "../change.js";
+import { mayDiscard, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { plain } from "../format.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
@@ -11,21 +11,22 @@ import { TABS } from "./changes.js";
 const LINE_PX = 20; // as in style.css
 const GUTTER_LINES = 80; // more than any screen shows; numbering all lines of a large file would take seconds
 
-// {toml, version, problems} once the user has typed. It outlives a visit to another page.
+// {toml, version, shown, problems} once the user has typed. It outlives a visit to another page.
 const draft = shared(null);
 const scrolled = shared(0);
 addEventListener("beforeunload", (event) => draft.get() && event.preventDefault());
 
-const review = ({ toml, version }) => openChange({
+// After somebody else's change, the daemon applies only how the draft differs from the text that was `shown`.
+const review = ({ toml, version, shown }, isOvertaken) => openChange({
   title: "Apply the edited configuration",
   help: "Replaces the shared configuration on all servers.",
   version,
-  isWhole: true,
-  request: () => ({ method: "PUT", path: "config", body: { toml, source: "text", prune: true } }),
+  isWhole: !isOvertaken,
+  request: () => ({ method: "PUT", path: "config", body: { toml, source: "text", prune: true, edited_from: isOvertaken ? shown : undefined } }),
   action: "Apply",
   done: "Configuration applied.",
   onDone: () => draft.set(null),
-  onProblems: (problems) => draft.set({ toml, version, problems }),
+  onProblems: (problems) => draft.set({ toml, version, shown, problems }),
 });
 
 function Gutter({ lines, problems }) {
@@ -54,19 +55,20 @@ export function Text() {
   const mayChange = useMayChange();
   const loaded = useData("config", { everyMs: 600000 });
   const editor = useRef();
-  const { toml, version, problems = [] } = edited ?? loaded.data ?? {};
+  const { toml, version, shown = toml, problems = [] } = edited ?? loaded.data ?? {};
+  const isOvertaken = edited && latest !== undefined && latest !== version;
   useEffect(() => scrolled.set(0), []);
   useEffect(() => {
     if (problems[0]?.line) goToLine(editor.current, problems[0].line);
   }, [edited?.problems]);
   return html`
     <${Head} title="Configuration as text" tabs=${TABS}>
-      ${edited && html`<${Action} class="primary" run=${() => review(edited)}>Review<//><${Action} run=${() => draft.set(null)}>Discard edits<//>`}
+      ${edited && html`<${Action} class="primary" run=${() => review(edited, isOvertaken)}>Review<//><${Action} run=${() => mayDiscard() && draft.set(null)}>Discard edits<//>`}
     <//>
     <${Panel}>
       <${Loading} ...${loaded} />
-      ${edited && latest !== undefined && latest !== version && html`
-        <p class="warning">Somebody else has changed the configuration meanwhile. Copy your edits, discard them, and make them again.</p>`}
+      ${isOvertaken && html`
+        <p class="warning">Somebody else has changed the configuration meanwhile. Review adds your edits to theirs.</p>`}
       <div id="text-problems" role="alert">
         ${problems.map(({ line, message }) => html`
           <p class="error">
@@ -78,7 +80,7 @@ export function Text() {
           <${Gutter} lines=${toml.split("\n").length} problems=${problems} />
           <textarea ref=${editor} aria-label="Shared configuration" value=${toml} readonly=${!mayChange} wrap="off"
             spellcheck=${false} autocapitalize="off" onScroll=${({ target }) => scrolled.set(target.scrollTop)}
-            onInput=${({ target }) => draft.set({ toml: target.value, version, problems: edited?.problems })} />
+            onInput=${({ target }) => draft.set({ toml: target.value, version, shown, problems: edited?.problems })} />
         </div>
         <p class="quiet small">All servers share this. Comments are not kept. Interfaces, paths and keys are in each server's own file.</p>`}
     <//>`;
