@@ -272,6 +272,12 @@ def test_a_node_that_missed_the_end_does_not_prolong_the_period(cluster: Recordi
     assert cluster.history(0, address, at=int(cluster.time()) - 10) == []
 
 
+def test_a_node_that_missed_the_next_device_does_not_prolong_a_devices_period(cluster: Recording) -> None:
+    cluster.stores[0].commit([seen(100, until=900), seen(200, PRINTER, until=300)])
+    cluster.stores[1].commit([seen(100, until=900)])
+    assert [(row["began_at"], row["ended_at"]) for row in cluster.history(0, PHONE.hex(":"))] == [(100, 200)]
+
+
 def test_a_row_ends_with_its_lease_although_no_node_recorded_that(cluster: Recording) -> None:
     address = lease(cluster.swarm, 1, 1)
     pass_time(cluster, 5)
