@@ -233,6 +233,13 @@ def test_neither_own_entries_nor_those_from_the_future_hide_when_a_peer_was_last
     assert load_store(tmp_path / "store").history_until == BOOTED_AT + until
 
 
+def test_one_peers_entries_do_not_hide_that_another_was_out_of_reach(tmp_path, clock):
+    earlier, later = copy(0, 5, 5), copy(8, 9, 9, LAPTOP)
+    earlier.past.node, later.past.node = b"attic", b"cellar"
+    committed(tmp_path / "store", earlier, later)
+    assert load_store(tmp_path / "store").history_until == BOOTED_AT + 5
+
+
 @pytest.mark.parametrize(
     "action",
     [
