@@ -269,6 +269,20 @@ def test_the_other_periods_of_a_busy_address_are_not_read(action, tmp_path, cloc
     assert 0 < len(steps) < count
 
 
+def test_a_copy_of_the_last_hour_does_not_read_the_periods_of_former_days(tmp_path, clock, monkeypatch):
+    path, count, steps = tmp_path / "store", 500, []
+    committed(path, *(copy(at, at + 5, at + 5) for at in range(-9 * DAY_S, -9 * DAY_S + 10 * count, 10)), copy(0, 5, 5))
+
+    class Counting(sqlite3.Connection):
+        def __init__(self, *arguments, **options):
+            super().__init__(*arguments, **options)
+            self.set_progress_handler(lambda: steps.append(1), 1)
+
+    monkeypatch.setattr(sqlite3, "connect", partial(sqlite3.connect, factory=Counting))
+    assert len(read_periods(path, HistoryQuery(None, BOOTED_AT - 3600))) == 1
+    assert 0 < len(steps) < 2 * count
+
+
 def test_a_query_by_name_reads_the_history_once(tmp_path, clock, monkeypatch):
     path, count, reads = tmp_path / "store", 100, []
     committed(path, *(copy(at, at + 5, at + 5) for at in range(-10 * count, 0, 10)), entry(10, 99))
