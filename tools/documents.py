@@ -85,7 +85,7 @@ def _event_row(event: LogEvent, usual: Mapping[str, str]) -> str:
 
 def finding_table(findings: Iterable[FindingType]) -> str:
     """Generate a table of findings for docs/reference/findings.md."""
-    rows = ["| name | impact | cause | remedy |", "| --- | --- | --- | --- |"]
+    rows = ["| name | cause | remedy |", "| --- | --- | --- |"]
     for each in findings:
         name = f"[`{each.name}`](../{each.page})" if each.page else f"`{each.name}`"
         cause = each.cause
@@ -93,7 +93,7 @@ def finding_table(findings: Iterable[FindingType]) -> str:
             cause += f" **Failing** if {each.failing_if}."
         elif each.level == FAILING:
             cause += " **Failing.**"
-        rows.append(f"| {name} | {each.impact} | {cause} | {each.remedy} |")
+        rows.append(f"| {name} | {cause} | {each.remedy} |")
     return "\n".join(rows) + "\n"
 
 
