@@ -9,7 +9,7 @@ import logging
 import re
 import sys
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import alert_rules
@@ -108,17 +108,9 @@ def metric_table(metrics: Iterable[MetricType]) -> str:
 
 def command_table() -> str:
     """Generate the list of commands for docs/reference/ddhcpctl.md."""
-    rows = [f"| `{name}` | {summary} |" for name, summary in _commands(ctl_parser())]
+    (commands,) = (each for each in ctl_parser()._actions if isinstance(each, argparse._SubParsersAction))
+    rows = [f"| `{each.dest}` | {each.help} |" for each in commands._choices_actions]
     return "\n".join(["| command | use it to |", "| --- | --- |", *rows]) + "\n"
-
-
-def _commands(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str | None]]:
-    """Yield the name and summary of each command, followed by those of its subcommands."""
-    for action in parser._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            for command in action._choices_actions:
-                yield command.dest, command.help
-                yield from ((f"{command.dest} {name}", text) for name, text in _commands(action.choices[command.dest]))
 
 
 class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
