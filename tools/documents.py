@@ -83,9 +83,9 @@ def _event_row(event: LogEvent, usual: Mapping[str, str]) -> str:
     return f"| `{event.name}` | {meaning} | {fields} |"
 
 
-def finding_table(findings: Iterable[FindingType]) -> str:
+def finding_table(findings: Iterable[FindingType], *, with_remedies: bool = False) -> str:
     """Generate a table of findings for docs/reference/findings.md."""
-    rows = ["| name | cause | remedy |", "| --- | --- | --- |"]
+    rows = [["name", "cause", "remedy"], ["---"] * 3]
     for each in findings:
         name = f"[`{each.name}`](../{each.page})" if each.page else f"`{each.name}`"
         cause = each.cause
@@ -93,8 +93,9 @@ def finding_table(findings: Iterable[FindingType]) -> str:
             cause += f" **Failing** if {each.failing_if}."
         elif each.level == FAILING:
             cause += " **Failing.**"
-        rows.append(f"| {name} | {cause} | {each.remedy} |")
-    return "\n".join(rows) + "\n"
+        rows.append([name, cause, each.remedy])
+    columns = 3 if with_remedies else 2
+    return "".join(f"| {' | '.join(row[:columns])} |\n" for row in rows)
 
 
 def metric_table(metrics: Iterable[MetricType]) -> str:
@@ -155,7 +156,9 @@ def documents() -> dict[Path, str]:
         api: replace_generated(api, api_paths.table()),
         configuration: replace_generated(configuration, reference()),
         commands: replace_generated(commands, command_table()),
-        findings: replace_generated(findings, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS)),
+        findings: replace_generated(
+            findings, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS, with_remedies=True)
+        ),
         metrics: replace_generated(metrics, *map(metric_table, GROUPS)),
         options: replace_generated(options, option_lists.ipv4(), option_lists.ipv6()),
     }
