@@ -16,7 +16,7 @@ from ddhcp.sim.evaluation.document import page
 from ddhcp.sim.evaluation.duplicates import FORGOTTEN_BLOCK, NO_SPLIT, OWNED_BLOCK, UNUSED_BLOCK
 from ddhcp.sim.evaluation.lived_in import service_figures
 from ddhcp.sim.evaluation.measurement import Grid, Measurement, measure
-from ddhcp.sim.evaluation.mesh import KINDS, Mesh, MeshWithDisks, Run
+from ddhcp.sim.evaluation.mesh import KINDS, Mesh, Run
 from ddhcp.sim.evaluation.ordinary_day import OrdinaryDay, day
 from ddhcp.sim.evaluation.readme import AIR_MARK, END, MARK, fill_air, fill_readme
 from ddhcp.sim.evaluation.scenarios import SCENARIOS
@@ -280,9 +280,9 @@ def test_a_change_after_a_move_across_a_split_is_counted_apart():
     assert (mesh.renumbered, mesh.renumbered_across) == (2, 1)
 
 
-@pytest.mark.parametrize(("model", "leases"), [(Mesh, 0), (MeshWithDisks, 4)])
-def test_only_a_node_with_a_disk_boots_with_its_leases(model, leases):
-    mesh = model(Run("ours", 1))
+@pytest.mark.parametrize(("has_disks", "leases"), [(False, 0), (True, 4)])
+def test_only_a_node_with_a_disk_boots_with_its_leases(has_disks, leases):
+    mesh = Mesh(Run("ours", 1, has_disks=has_disks))
     mesh.start()
     mesh.populate()
     mesh.crash(0)
