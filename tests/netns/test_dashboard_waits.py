@@ -28,7 +28,9 @@ def test_the_pages_of_a_survivor_and_its_replacement_show_the_waits_of_their_sta
             assert "withheld for another 7d" in said
             with visit(browser, f"http://127.0.0.1:{server.serve_http()}/#token={TOKEN}") as page:
                 expect(page.locator("#problems")).to_contain_text(said.replace("`", ""))
-                expect(page.get_by_role("button", name="End the wait")).to_be_visible()
+                for heading in ("No free address", "Takeover pending"):
+                    problem = page.locator("#problems > li", has=page.locator("strong", has_text=heading))
+                    expect(problem.get_by_role("button", name="End the wait")).to_be_visible()
 
 
 @pytest.mark.repetition

@@ -278,7 +278,8 @@ function DenyOrAllow({ device, entries }) {
 
 // The history knows addresses, MAC addresses, DUIDs and host names, but no labels or client identifiers.
 function nameInHistory(subject, device) {
-  if (!device || [...device.leases.map(({ address }) => address), ...device.reserved].includes(subject)) return subject;
+  if (!device || device.leases.some(({ address }) => address === subject)) return subject;
+  if (device.state === "reserved" && device.reserved.includes(subject)) return subject; // the device is absent
   const isByMac = device.mac && !isByClientId(device) && !device.leases.some(({ called }) => called);
   return (isByMac ? device.mac : device.addresses[0] ?? device.duid) ?? subject;
 }
