@@ -41,6 +41,19 @@ def test_the_default_range(network: str, leased: list[str], expected: str) -> No
 
 
 @pytest.mark.parametrize(
+    ("network", "expected"),
+    [
+        ("10.0.0.0/24", "10.0.0.10-10.0.0.249"),
+        ("10.0.0.0/26", "10.0.0.2-10.0.0.62"),
+        ("10.0.0.0/30", "10.0.0.2-10.0.0.2"),
+        ("10.0.0.0/23", "10.0.0.100-10.0.1.249"),
+    ],
+)
+def test_a_small_mesh_leases_nearly_the_whole_network(network, expected):
+    assert str(first_policy.default_range(IPv4Network(network), is_mesh=True)) == expected
+
+
+@pytest.mark.parametrize(
     "text",
     [
         '# mine\nhttp.listen = "8067"\n[log]\nlevel = "debug"',

@@ -29,6 +29,13 @@ def test_a_cause_stands_for_its_consequences_and_the_verdict_comes_last():
     assert printed.endswith("Reported by attic: Directory open to others.\n\nNew devices must wait.")
 
 
+def test_a_mesh_is_told_what_stays_free():
+    result = defaultdict(list, mesh=True, network="10.0.0.0/24", ranges=["10.0.0.10-10.0.0.253"], serving=True)
+    result |= {"check": {"subnets": [], "findings": []}, "devices": {"text": ""}}
+    printed = summary.text(result, with_join_command=False)
+    assert "Free for nodes and static hosts: 10.0.0.1-10.0.0.9, 10.0.0.254." in printed
+
+
 def test_a_restore_says_once_to_retire_the_partner_and_does_not_repeat_the_waits(monkeypatch, capsys):
     own = [finding("peer-missing", "Retire it."), finding("unconfirmed", "Withheld."), finding("no-router", "No way.")]
     check = {"subnets": [], "findings": [each.as_json() for each in own]}

@@ -53,6 +53,12 @@ def renew(mesh, seconds=2):
     return {answer.message.lease_time_s for answer in mesh.answers[before:]}
 
 
+def retire_stopped(mesh):
+    """Retire the dead nodes, which would otherwise keep their addresses for a week."""
+    for node in mesh.stopped:
+        mesh.feed(running(mesh)[0], e.RetirePeer(mesh.addresses[node]))
+
+
 def fill(mesh):
     """Return how many newcomers get a lease. The mesh itself fails a test in which two clients get one address."""
     mesh.devices.clear()

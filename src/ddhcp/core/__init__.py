@@ -40,6 +40,8 @@ Each of these questions has one owner:
 * which leases and reservations are one device, for people: ``../control_protocol/devices.py``
 * whose renewal an edit would refuse: ``inspection/lost_leases.py``, which asks these rules before and after
 * when a lowered lease time stops counting: ``failover/lowered_terms.py``
+* until when a silent mesh node keeps its addresses: ``kept_until`` in ``state/mesh_terms.py``
+* until when a cut-off replica of a mesh may renew: ``authority/vouching.py``
 * whether a node renews and allocates: ``Authority.state``
 * which client may have an address: ``Eligibility.refusal``
 * which free address goes last: ``state/ranks.py``

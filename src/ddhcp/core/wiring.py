@@ -14,6 +14,7 @@ from .authority.edits import Edits
 from .authority.losses import Losses
 from .authority.partners import Partners
 from .authority.standing import CURRENT, Standing
+from .authority.vouching import Vouching
 from .authority.waits import Waits
 from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
@@ -145,7 +146,8 @@ class Components(State):
         partners = self.partners = Partners(self, standing, losses)
         waits = self.waits = Waits(self, standing, losses, partners)
         edits = self.edits = Edits(self)
-        authority = self.authority = Authority(self, standing, partners, waits, edits)
+        vouching = Vouching(self)
+        authority = self.authority = Authority(self, standing, partners, waits, edits, vouching)
 
         # membership: peer discovery and failure detection
         discovery = self.discovery = PeerDiscovery(self)
@@ -186,19 +188,21 @@ class Components(State):
         )
 
         # replication: replica selection and the exchange of lease records
-        encoder = Encoder(self, standing, partners, waits)
+        encoder = Encoder(self, standing, partners, waits, vouching)
         data_loss = self.data_loss = DataLoss(self, standing, losses)
         ledger_exchange = LedgerExchange(self, losses, partners, data_loss)
         channels = self.channels = Channels(self, partners, edits, detector, encoder, data_loss, ledger_exchange)
-        selector = self.selector = ReplicaSelector(self, placement, detector, channels)
+        selector = self.selector = ReplicaSelector(self, vouching, placement, detector, channels)
 
         # bindings: all changes of lease records
         publisher = self.publisher = Publisher(self, channels, data_loss)
         order = GrantOrder(self)
         late_ends = self.late_ends = LateEnds(self, self.usage, publisher)
-        agreement = self.agreement = ExpiryAgreement(self, partners, waits, order, publisher, late_ends)
+        agreement = self.agreement = ExpiryAgreement(self, partners, waits, vouching, order, publisher, late_ends)
         merger = RecordMerger(self, order, publisher, agreement)
-        self.sync_receiver = SyncReceiver(self, partners, peer_claims, channels, encoder, data_loss, merger.merge)
+        self.sync_receiver = SyncReceiver(
+            self, partners, vouching, peer_claims, channels, encoder, data_loss, merger.merge
+        )
         lease_times = self.lease_times = LeaseTimes(self, partners, authority, self.usage, claims, announcer)
         ack_gate = self.ack_gate = AckGate(self, lease_times, publisher)
         termination = self.termination = Termination(self, partners, authority, publisher, agreement)
@@ -229,6 +233,7 @@ class Components(State):
             balancer,
             halves,
             self.ended_reservations,
+            vouching,
         )
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor

@@ -12,7 +12,7 @@ from ddhcp.core.pool import Pool
 from ddhcp.core.replication.lease_sync import MAX_MESH_SILENCE_S
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.core.state.terms import LEAD, STORED, with_kind
-from support.mesh_edits import MESH_DEVICES, lived_in, reload, renew, restart, running
+from support.mesh_edits import MESH_DEVICES, lived_in, reload, renew, restart, retire_stopped, running
 from support.virtual_lan import VirtualLan
 from support.virtual_mesh import MESH, VirtualMesh
 
@@ -323,7 +323,9 @@ def reused_after_losing(mesh, *lost):
     """Lose nodes, let all short leases end, and fill the pool. Returns how many leased addresses go to newcomers."""
     former = set(mesh.held().values())
     mesh.stopped.update(lost)
-    mesh.run_for(MAX_MESH_SILENCE_S + 1.2 * MESH.lead_time_s)
+    mesh.run_for(MAX_MESH_SILENCE_S + 20)
+    retire_stopped(mesh)
+    mesh.run_for(1.2 * MESH.lead_time_s)
     survivors = running(mesh)
     mesh.arrive(*survivors * (SIZE // len(survivors)))
     mesh.live(20)
@@ -339,7 +341,9 @@ def test_a_mesh_forgets_an_undone_lease_time_too():
         reload(mesh, lease_time_s=lease_s)
     mesh.live(60)
     mesh.stopped.add(0)
-    mesh.run_for(1000)
+    mesh.run_for(220)
+    retire_stopped(mesh)
+    mesh.run_for(780)
     mesh.arrive(*[1, 2] * 11)
     mesh.live(20)
     assert len(mesh.held()) == 22

@@ -224,7 +224,7 @@ def test_a_block_that_a_silent_replica_may_use_goes_last_at_every_node_after_its
     assert len(set(mesh.held().values())) == 48
 
 
-@pytest.mark.parametrize(("lease_s", "copies"), [(SHORT_S, 0), (HOUR_S, 2)])
+@pytest.mark.parametrize(("lease_s", "copies"), [(SHORT_S, 0), (HOUR_S, 1)])
 def test_a_replica_on_an_island_recruits_others_only_for_a_lease_that_still_runs(lease_s, copies):
     mesh = VirtualMesh(5, replace(MESH, lease_time_s=lease_s))
     (device,) = mesh.arrive(0)

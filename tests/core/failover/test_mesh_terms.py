@@ -9,7 +9,18 @@ from ddhcp.core.membership.subnet_exchange import FEW_PEERS
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
 from ddhcp.core.pool import Pool
 from ddhcp.core.state.blocks import MAX_TIMEOUT_S, ZERO_ID
-from support.mesh_edits import SHORT_S, SIZE, fill, lived_in, reload, renew, restart, restart_cleanly, timer_s
+from support.mesh_edits import (
+    SHORT_S,
+    SIZE,
+    fill,
+    lived_in,
+    reload,
+    renew,
+    restart,
+    restart_cleanly,
+    retire_stopped,
+    timer_s,
+)
 from support.virtual_mesh import MESH, VirtualMesh
 
 WEEK_S = 7 * 86400
@@ -23,7 +34,9 @@ RAISES = {
 
 
 def outwait(mesh):
-    mesh.run_for(TIMER_S + 1.4 * SHORT_S)
+    mesh.run_for(TIMER_S)
+    retire_stopped(mesh)
+    mesh.run_for(1.4 * SHORT_S)
 
 
 @pytest.mark.slow

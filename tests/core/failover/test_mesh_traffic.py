@@ -65,7 +65,7 @@ def test_a_tight_pool_frees_expired_leases_at_once() -> None:
 @pytest.mark.parametrize(("prefix_len", "is_tight"), [(25, True), (20, False)])
 @pytest.mark.first_case_quick
 def test_a_pool_stays_tight_on_an_island_where_the_other_claims_have_expired(prefix_len, is_tight) -> None:
-    mesh = VirtualMesh(6, replace(SHORT, pool=Pool(0x0A000000, prefix_len, 4)))
+    mesh = VirtualMesh(6, replace(SHORT, pool=Pool(0x0A000000, prefix_len, 4), peer_down_after_s=300))
     mesh.arrive(*[2, 3, 4, 5] * 8)
     mesh.live(30)
     mesh.split(0, 1)

@@ -133,7 +133,9 @@ def test_a_released_address_is_kept_until_the_replicas_confirm() -> None:
     assert offer.yiaddr == address, "the same client may have the address"
     (refusal,) = swarm.client_sends(0, message(c.REQUEST, client=2, xid=12, o50=address))
     assert refusal.message_type == c.NAK
-    swarm.run_for(CLAIM_LIFETIME_S + LEASE_S + 30)
+    for node in (1, 2):
+        swarm.feed(0, e.DeclarePeerDown(swarm.addresses[node]))
+    swarm.run_for(LEASE_S + 30)
     assert state_of(swarm, address) in ("released", "expired"), "eventually freed"
 
 

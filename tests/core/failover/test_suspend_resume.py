@@ -51,7 +51,7 @@ def test_nodes_resumed_into_a_partition_cause_no_duplicates(suspended: tuple[int
 
 
 def test_a_replica_resumed_into_a_partition_does_not_renew_a_reassigned_lease() -> None:
-    swarm = claimed(2, CONFIG)
+    swarm = claimed(2, replace(CONFIG, peer_down_after_s=CLAIM_LIFETIME_S))
     address = lease(swarm, 1)
     swarm.run_for(5)
 

@@ -11,6 +11,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.persisted_peers import MAX_ROWS
 from ddhcp.core.records import StoredClaim, StoredPeer
+from ddhcp.core.state.context import WEEK_S
 from ddhcp.swarm import Extension, HeardClaim, Hearsay, Hello, SwarmCodec, read_extension
 from ddhcp.swarm.constants import CAPABILITIES
 from support.claims import owned
@@ -139,7 +140,8 @@ def test_a_ddhcp_peer_is_persisted_about_twice_per_claim_lifetime() -> None:
     for address in (OTHER, ANOTHER):
         mine = [(at, row) for at, effect in effects for row in rows([(at, effect)]) if row.address == address]
         assert 25 <= len(mine) <= 45
-        assert all(CLAIM_LIFETIME_S * 1.4 < row.known_until - at < CLAIM_LIFETIME_S * 2 for at, row in mine)
+        kept_s = WEEK_S + CONFIG.lease_time_s if address == ANOTHER else CLAIM_LIFETIME_S  # the other serves nobody
+        assert all(0.4 < (row.known_until - at - kept_s) / CLAIM_LIFETIME_S < 1 for at, row in mine[1:])
     assert sum(isinstance(effect, f.SaveClaim) for _, effect in effects) > 0
 
 
@@ -202,7 +204,7 @@ def test_the_number_of_persisted_peers_is_bounded() -> None:
 @pytest.mark.parametrize("is_heard", [False, True])
 def test_a_silent_owners_block_is_freed_once_it_announces_only_other_blocks(is_heard: bool) -> None:
     """The owner released the block, but that message was lost."""
-    node = started(config=replace(CONFIG, serves_clients=False))  # prevents adoption
+    node = started(config=replace(CONFIG, serves_clients=False, replicas=0))  # prevents adoption; a short timer
 
     def closed(now: float) -> list[int]:
         run(node, now)
@@ -221,7 +223,7 @@ def test_a_silent_owners_block_is_freed_once_it_announces_only_other_blocks(is_h
 
 
 def test_relayed_claims_of_other_blocks_do_not_keep_an_empty_block_closed() -> None:
-    node = started(config=replace(CONFIG, serves_clients=False))
+    node = started(config=replace(CONFIG, serves_clients=False, replicas=0))
     codec = SwarmCodec(OTHER_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
     node.handle(hello(), 1.0)
     node.handle(e.SwarmReceived(codec.update_claim([(2, 60)]), OTHER, True), 2.0)
@@ -235,7 +237,7 @@ def test_relayed_claims_of_other_blocks_do_not_keep_an_empty_block_closed() -> N
 
 def test_a_stored_claim_is_relayed_only_for_its_announced_lifetime() -> None:
     """Relaying the local safety margin too would keep the block closed indefinitely."""
-    node = Node(replace(CONFIG, serves_clients=False), random.Random(1))
+    node = Node(replace(CONFIG, serves_clients=False, replicas=0), random.Random(1))
     node.handle(
         e.Start((), (), (StoredClaim(2, OTHER_ID, OTHER, 1100.0),), (StoredPeer(OTHER, OTHER_ID, 1900.0),)), 1000.0
     )

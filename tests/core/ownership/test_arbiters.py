@@ -68,11 +68,13 @@ def test_all_nodes_agree_on_two_arbiters_and_the_first_has_the_block_in_its_shar
         assert sum(share) == 1
 
 
-def test_a_dead_node_stays_arbiter_until_its_claims_expire():
+def test_a_dead_node_stays_arbiter_until_it_is_down_and_its_leases_have_ended():
     swarm = idle_swarm(4)
     index, (first, second) = arbitrated_by_others(swarm, 0)
     swarm.stopped.add(first)
-    swarm.run_for(CLAIM_LIFETIME_S - 30)
+    swarm.run_for(2 * CLAIM_LIFETIME_S)
+    swarm.feed(0, e.DeclarePeerDown(swarm.addresses[first]))
+    swarm.run_for(swarm.nodes[0].config.lease_time_s - 30)
     assert swarm.addresses[first] in arbiters(swarm.nodes[0], index, swarm.now)
     swarm.run_for(60)
     assert swarm.addresses[first] not in arbiters(swarm.nodes[0], index, swarm.now)

@@ -272,7 +272,7 @@ def test_retransmissions_for_a_silent_owners_address_share_one_wait() -> None:
 def test_repeated_relayed_claims_do_not_delay_a_client_indefinitely() -> None:
     """A peer objects on the owner's behalf each time the restarted node tries to adopt the block."""
     swarm = VirtualSwarm(0, NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False))
-    swarm.add(Node(NodeConfig(POOL), random.Random(5)))
+    swarm.add(Node(NodeConfig(POOL, replicas=0), random.Random(5)))
     owner = b"\xfe\x80" + bytes(13) + b"\x77"
     swarm.feed(0, e.ClientLinkUp(e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")))
     swarm.feed(0, e.Start(peers=(StoredPeer(owner, CLASSIC_ID, swarm.now + 400),)))

@@ -281,7 +281,7 @@ def test_each_suspect_of_a_block_ends_by_its_own_age():
 
 
 def test_an_address_that_was_taken_over_keeps_the_rank_of_its_silent_owner():
-    mesh = VirtualMesh(2, CONFIG)
+    mesh = VirtualMesh(2, replace(CONFIG, peer_down_after_s=700))
     (roamer,) = mesh.arrive(1, gap_s=10)
     mesh.split(0)
     roamer.node = 0
@@ -298,31 +298,6 @@ def test_a_lan_trusts_the_addresses_that_it_has_taken_over_from_a_retired_partne
     lan.run_for(900)
     assert lan.logged("addresses-taken-over")
     assert lan.nodes[0]._leases.lowest_deferred_rank(0) is None
-
-
-def after_takeover(prefix_len):
-    """A device came and went at a node that was cut off, while the replica took over. Returns its address too."""
-    mesh = VirtualMesh(2, replace(CONFIG, pool=Pool(POOL.prefix, prefix_len, 4)))
-    (resident,) = mesh.arrive(0, gap_s=10)
-    mesh.split(0)
-    (passer_by,) = mesh.arrive(0, gap_s=10)
-    assert blocks_of([passer_by]) == blocks_of([resident])
-    leave(mesh, [passer_by])
-    resident.node = 1
-    mesh.live(1500)
-    mesh.split()
-    mesh.live(700)
-    return mesh, passer_by.address
-
-
-def test_an_address_whose_client_a_takeover_has_erased_goes_after_the_unused_ones():
-    mesh, address = after_takeover(20)
-    assert address not in [guest.address for guest in mesh.arrive(*[0, 1] * 8, gap_s=8)]
-
-
-def test_a_tight_pool_claims_no_block_to_spare_such_an_address():
-    mesh, address = after_takeover(28)
-    assert all(node._leases.is_next_in_order(address) for node in mesh.nodes)
 
 
 # --- absent devices ---------------------------------------------------------------------------------
@@ -385,7 +360,7 @@ def island_with_roamer(nodes):
     return mesh, address + 1
 
 
-def test_while_a_node_is_missing_a_suspicion_lasts_for_a_week():
+def test_while_a_node_is_missing_a_suspicion_lasts_for_two_weeks():
     mesh, address = island_with_roamer(3)
     mesh.run_for(3 * 24 * HOUR_S)
     assert is_suspected(mesh, address)

@@ -1,0 +1,88 @@
+"""Estimate how many free addresses are left to this side of a mesh, while silent nodes keep their shares and blocks.
+
+The count is exact for unclaimed blocks, and for those that this node stores. Any other block counts as being as full
+as the claimed ones are on average. In a large pool, a sample of the blocks stands for all.
+"""
+
+import math
+from typing import Final
+
+from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
+from ..identity.peer import Peer
+from ..state.blocks import BlockState
+from ..state.component import Component
+from ..state.lease import KEPT, SELF
+from ..state.mesh_terms import kept_until
+from ..state.ranks import TRUSTED
+from ..state.replica_sets import ReplicaSet
+from ..wiring import Components
+
+SAMPLED_BLOCKS: Final = 256  # of all scopes together
+MIN_SAMPLED_BLOCKS: Final = 16  # of one scope
+
+
+class SilentShares(Component):
+    """Divides a scope's free addresses into those that a running node can lease, and those that await a silent one."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._components = components
+
+    def keepers(self, now: float) -> dict[NodeIdentity, Peer]:
+        """Return the silent mesh nodes that still keep addresses."""
+        if not self._sharing.is_mesh_node or self._components.learning.is_running:
+            return {}
+        silent = [peer for peer in self._peers if self._silences.of_node(peer.address, now) != TRUSTED]
+        return {peer.address: peer for peer in silent if now < kept_until(self._context, peer)}
+
+    def left(self, scope: ScopeNumber, silent: dict[NodeIdentity, Peer], now: float) -> int:
+        """Return how many of a scope's free addresses need none of the ``silent`` nodes."""
+        plan = self._leases.plan
+        size, free = self._components.usage.size_and_free(scope, now)
+        if not silent or not free:
+            return free
+        all_blocks, claimed_blocks = plan.count_blocks(scope, sorted(self._table.known))
+        free_part = max(0.0, 1 - (size - free) * all_blocks / (size * max(1, claimed_blocks)))  # of a claimed block
+        step = math.ceil(all_blocks / max(MIN_SAMPLED_BLOCKS, SAMPLED_BLOCKS // plan.scope_count))
+        left = withheld = 0.0
+        for index in [BlockIndex(index) for extent in plan.blocks_of(scope) for index in extent[::step]]:
+            replicas = self._replica_sets.get(index)
+            if replicas is not None and replicas.epoch:
+                usable, awaited = self._count_stored(replicas, scope, silent)
+                left += usable
+                withheld += awaited
+                continue
+            unused = len(plan.dynamic_addresses(index)) * (free_part if index in self._table.known else 1.0)
+            if self._is_withheld(index, silent, now):
+                withheld += unused
+            else:
+                left += unused
+        return min(free, round(left * step)) if withheld else free
+
+    def _count_stored(
+        self, replicas: ReplicaSet, scope: ScopeNumber, silent: dict[NodeIdentity, Peer]
+    ) -> tuple[int, int]:
+        """Count a stored block's addresses without a running lease: the usable ones, and those that await a member."""
+        leases = self._leases
+        usable = awaited = 0
+        for address in leases.plan.dynamic_addresses(replicas.index):
+            lease = leases.binding(address)
+            if leases.plan.scope_at(address) != scope or leases.is_excluded(address):
+                continue
+            if lease is not None and lease.state is not KEPT:
+                continue
+            allocator = leases.allocator(address)
+            voters = [] if lease is None else self._components.agreement.voters(lease, replicas)
+            if allocator in silent or any(peer.address in silent for peer in voters):
+                awaited += 1
+            elif lease is None or allocator != SELF:  # this node's own ended bindings do not count as free
+                usable += 1
+        return usable, awaited
+
+    def _is_withheld(self, index: BlockIndex, silent: dict[NodeIdentity, Peer], now: float) -> bool:
+        """Return whether a block that this node does not store is a silent node's, or lies in such a node's share."""
+        block = self._table.get(index)
+        if block is None or block.state is not BlockState.CLAIMED:
+            return self._components.arbitration.sharer(index, now) in silent
+        # A replica takes a silent node's claim over, but none of its free addresses.
+        return block.owner_address in silent or any(node in silent for node, _ in self._silences.suspects(index))
