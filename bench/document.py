@@ -303,17 +303,20 @@ def _rough_rate(results: Results, scenario: Scenario, program: str) -> str:
 
 
 def _headlines(results: Results) -> str:
-    """Return the README's paragraph on speed."""
+    """Return the README's two headlines on speed."""
     machine = results["machine"]
     rate = partial(_rough_rate, results)
-    return paragraph(
-        f"**Speed.** With the lease history that `ddhcp init` turns on, one server takes {rate(SINGLE, DDHCP)} "
-        f"new clients a second, and a pair {rate(PAIR, DDHCP)}, or {rate(SINGLE, PURE)} and {rate(PAIR, PURE)} in pure "
-        f"Python. Kea {machine['kea']}, which neither probes addresses nor syncs each lease, takes "
-        f"{rate(SINGLE, SINGLE.rival)} and {rate(PAIR, PAIR.rival)}. "
-        f"For DHCPv6, one server takes {rate(IPV6, DDHCP)}, and Kea {rate(IPV6, IPV6.rival)}. "
-        f"The [benchmark](docs/explanation/performance.md) measured {build_name(machine)}."
+    build = build_name(machine).partition(" (commit")[0]
+    single = (
+        f"**Speed of one server.** In a [benchmark](docs/explanation/performance.md), {build} served "
+        f"{rate(SINGLE, DDHCP)} new clients a second ({rate(SINGLE, PURE)} in pure Python), and Kea {machine['kea']} "
+        f"served {rate(SINGLE, SINGLE.rival)}. Unlike Kea, ddhcp probed each address and synced each lease to disk."
     )
+    pair = (
+        f"**Speed of a pair.** In the same benchmark, a pair of ddhcp servers served {rate(PAIR, DDHCP)} new clients "
+        f"a second ({rate(PAIR, PURE)} in pure Python), and Kea in hot standby served {rate(PAIR, PAIR.rival)}."
+    )
+    return f"{paragraph(single)}\n\n{paragraph(pair)}"
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {

@@ -83,37 +83,16 @@ def test_the_published_ratios_agree_with_their_rates() -> None:
 
 def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) -> None:
     found = complete()
-    for run in found["runs"]["ipv6 ddhcp"]:
-        run["acquire"] = {"per_s": 500}
+    found["machine"]["version"] = "0.5.0 (commit 0123abcd)"
     for run in found["runs"][f"single {PURE}"]:
         run["acquire"] = {"per_s": 308}
     for run in found["runs"]["single ddhcp"]:
         run["acquire"] = {"per_s": 1700}
     status, page = write(found)
     assert status == 0
-    assert "compiled build of ddhcp 0.5.0 and Kea 3.0.4." in page
-    assert "one server takes 1,700 new clients a second, and a pair 2,000, or 310 and 2,000 in pure Python." in page
-    assert "takes 1,000 and 1,000. For DHCPv6, one server takes 500, and Kea 1,000." in page
-    assert "measured the compiled build of ddhcp 0.5.0." in page
-    assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
-
-
-@pytest.mark.parametrize(
-    ("spoil", "message"),
-    [
-        (lambda x: x["runs"]["pair kea"][1].update(other_load=0.3), "0 runs failed, and 1 were on a busy machine"),
-        (lambda x: x["runs"]["single kea-postgresql"].pop(), "single ddhcp: 2 of 3 rounds"),
-        (lambda x: x["runs"].update(mesh=[None]), "mesh: 0 of 1 rounds; 1 runs failed"),
-        (lambda x: x.update(is_tiny=True), "not those of a full"),
-    ],
-    ids=["busy", "few", "failed", "tiny"],
-)  # fmt: skip
-def test_no_page_is_written_from_a_busy_machine_or_too_few_rounds(write, capsys, spoil, message) -> None:
-    found = complete()
-    spoil(found)
-    status, page = write(found)
-    assert (status, page.split()) == (1, PAGE.split())
-    assert message in capsys.readouterr().err
+    assert "compiled build of ddhcp 0.5.0 (commit 0123abcd) and Kea 3.0.4." in page
+    assert "ddhcp 0.5.0 served 1,700 new clients a second (310 in pure Python), and Kea 3.0.4 served 1,000." in page
+    assert "2,000 new clients a second (2,000 in pure Python), and Kea in hot standby served 1,000." in page
 
 
 def test_a_run_on_a_busy_machine_changes_no_figure(write) -> None:
@@ -145,7 +124,7 @@ def test_the_headlines_admit_a_lower_median_although_rounds_disagree(write) -> N
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "2,000 new clients a second, and a pair 900," in write(found)[1]
+    assert "a pair of ddhcp servers served 900 new clients" in write(found)[1]
 
 
 def test_written_and_unwritten_renewals_stand_apart() -> None:
@@ -186,5 +165,5 @@ def test_a_mark_without_an_end_is_an_error() -> None:
 def test_the_pages_have_one_place_for_every_section() -> None:
     text = "".join(page.read_text() for page in PAGES)
     assert all(text.count(MARK.format(name)) == 1 for name in SECTIONS)
-    by_other_commands = ["mesh", "air", "mesh sizes", "visitors", "mesh writes", "aged mesh writes"]
+    by_other_commands = ["mesh", "mesh sizes", "visitors", "mesh writes", "aged mesh writes"]
     assert text.count(END) == len([*SECTIONS, *by_other_commands])

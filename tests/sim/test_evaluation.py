@@ -18,7 +18,7 @@ from ddhcp.sim.evaluation.lived_in import service_figures
 from ddhcp.sim.evaluation.measurement import Grid, Measurement, measure
 from ddhcp.sim.evaluation.mesh import KINDS, Mesh, Run
 from ddhcp.sim.evaluation.ordinary_day import OrdinaryDay, day
-from ddhcp.sim.evaluation.readme import AIR_MARK, END, MARK, fill_air, fill_readme
+from ddhcp.sim.evaluation.readme import END, MARK, fill_readme
 from ddhcp.sim.evaluation.scenarios import SCENARIOS
 from ddhcp.sim.evaluation.traffic import Traffic
 from support.mesh_guide import command
@@ -102,18 +102,19 @@ def made_up(figure_of):
     return [Measurement(*cell, defaultdict(float, figure_of(*cell)), 0) for cell in GRID.cells()]
 
 
-def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
+def test_the_page_shows_a_bad_run_among_good_ones() -> None:
     def duplicates(scenario, run):
         is_bad = (scenario, run.seed, run.has_disks, run.pool_prefix_len) == ("lived-in", 2, True, None)
         return {"duplicates": 700 * is_bad}
 
     results = made_up(duplicates)
-    published = (Path(__file__).parents[2] / "README.md").read_text()
-    readme = fill_readme(published.replace(MARK, f"{MARK} outdated"), results)
     assert "addresses given to two devices | 0 (700) | 0 |" in page(results, [])
-    words = " ".join(readme.split())
-    assert "In a /17, 0 of 3 runs gave an address to two devices, and 0 of 3 with ddhcpd." in words
-    assert "In a tight /27, 1 of 3 did, 0 of 3 without disks, and 0 of 3 with ddhcpd." in words
+    assert "runs with a duplicate | 1 of 3 | 0 of 3 |" in page(results, [])
+
+
+def test_only_the_marked_section_of_the_readme_is_replaced() -> None:
+    published = (Path(__file__).parents[2] / "README.md").read_text()
+    readme = fill_readme(published.replace(MARK, f"{MARK} outdated"), made_up(lambda *_: {"air bytes": 1}))
     assert "outdated" not in readme
     assert readme.endswith(published.partition(MARK)[2].partition(END)[2])
 
@@ -126,42 +127,34 @@ def test_each_contender_has_its_own_column() -> None:
 
     results = made_up(figures)
     headlines = " ".join(fill_readme(MARK + END, results).split())
-    assert "for 121 minutes in all, against 130 with a model of ddhcpd" in headlines
-    assert "221 bytes a second, against ddhcpd's 230." in headlines
-    assert "2 nodes send 21 *life cycle packets* a second, against 30." in headlines
+    assert "a total of 121 minutes with ddhcp" in headlines
+    assert "and 130 with a model of ddhcpd" in headlines
+    assert "leases of 30 minutes; ddhcpd had no disks and leases of 5 minutes" in headlines
     text = page(results, [])
     assert "`-B 60` | 2 |  |  | 31 |" in text
     assert "air | 2 / 100 / 300 | 42 / 2,100 / 6,300 | 22 / 1,100 / not measured | 60 / 3,000 / 9,000 |" in text
 
 
-def test_the_sentence_on_air_has_the_ratios_of_the_table() -> None:
+def test_the_headline_on_traffic_has_the_ratios_of_the_table() -> None:
     def air(scenario, run):
         return {"air bytes": 1000 if run.kind == "classic" else run.nodes + 500 * (scenario == "aged-day")}
 
     results = made_up(air)
-    sentence = ": 0.50 with 2 nodes, 0.60 with 100 nodes, 0.80 with 300 nodes."
-    published = (Path(__file__).parents[2] / "README.md").read_text()
-    assert fill_air(published, results).partition(AIR_MARK)[2].partition(END)[0].endswith(sentence)
+    headlines = " ".join(fill_readme(MARK + END, results).split())
+    assert "0.5 times as many bytes over the radio links as ddhcpd's with 2 routers" in headlines
+    assert "0.8 times as many with 300." in headlines
     assert "of ddhcpd's | 2 / 100 / 300 | 0.00 / 0.10 / 0.30 | 0.00 / 0.10 |" in page(results, [])
-
-
-def test_the_readme_names_the_size_from_which_an_aged_mesh_needs_less_air_too() -> None:
-    def air(scenario, run):
-        return {"air bytes": 1 if run.kind == "classic" else (200 if scenario == "aged-day" else 50) / run.nodes}
-
-    assert "From 300 nodes on, ddhcp needs less air than ddhcpd." in fill_air(AIR_MARK + END, made_up(air))
-    assert "less air" not in fill_air(AIR_MARK + END, made_up(lambda *_: {"air bytes": 1}))
 
 
 def test_the_multiple_of_a_small_mesh_is_the_mean_of_its_seeds() -> None:
     results = made_up(lambda _, run: {"air bytes": 1 if run.kind == "classic" else run.seed**2})
-    assert ": 4.67 with 2 nodes, 1.00 with 100 nodes" in fill_air(AIR_MARK + END, results)
+    assert "| 2 / 100 / 300 | 4.67 / 1.00 /" in page(results, [])
 
 
 def test_the_page_has_the_town_and_every_single_event_for_the_recipe() -> None:
     text = page(made_up(lambda *_: {"ordinary air bytes": 77, "bytes": 5}), [])
     assert "## 1,000 nodes" in text
-    assert "on the air | 77 | 77 |" in text
+    assert "on the air in the ordinary minutes | 77 | 77 |" in text
     assert "| bytes for a reboot | 2 | 5 | 5 | 5 |" in text
 
 
