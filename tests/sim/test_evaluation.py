@@ -290,7 +290,13 @@ def test_the_contenders_have_the_settings_of_their_deployment() -> None:
     recipe_s = read_seconds(MESH_LEASE_TIME)
     recipe_bits = build_parser().parse_args(command("ddhcp init --mesh").split()[1:]).block_bits
     found = {(run.kind == "ours", run.has_disks, run.setup().lease_s, run.setup().block_bits) for run in runs}
-    assert found == {(True, True, recipe_s, recipe_bits), (True, False, recipe_s, 2), (False, False, 300, 2)}
+    long_splits = (True, True, recipe_s, 2)
+    assert found == {
+        (True, True, recipe_s, recipe_bits),
+        long_splits,
+        (True, False, recipe_s, 2),
+        (False, False, 300, 2),
+    }
 
 
 @pytest.mark.slow
