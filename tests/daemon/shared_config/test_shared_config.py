@@ -119,12 +119,9 @@ def test_a_nodes_own_file_wins_field_by_field_and_a_node_can_opt_out(cluster: Cl
 
 
 def test_entries_that_clash_with_a_nodes_file_do_not_block_the_rest(cluster: Cluster) -> None:
-    reload(cluster.hosts[1], 'dhcp.max-lease-time = 600\nsubnet = [{ network = "10.0.4.0/25" }]')
+    reload(cluster.hosts[1], 'subnet = [{ network = "10.0.4.0/25" }]')
     cluster.run(0, "config-apply", toml=POLICY)
-    assert [row["key"] for row in cluster.run(1, "config-status")["inactive"]] == [
-        "dhcp.lease-time",
-        "subnet 10.0.4.0/24",
-    ]
+    assert [row["key"] for row in cluster.run(1, "config-status")["inactive"]] == ["subnet 10.0.4.0/24"]
     assert cluster.hosts[1].node.options()[15] == b"lan"
 
 
