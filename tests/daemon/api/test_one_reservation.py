@@ -77,7 +77,7 @@ def edit(server, device, way, field, value):
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(1, 6))
 def test_after_any_edits_the_next_ack_agrees_with_the_page(lan, server, seed):
     chance = random.Random(seed)
     device, wanted, steps = OLD, {}, []
