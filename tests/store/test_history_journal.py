@@ -185,6 +185,13 @@ def test_a_copied_period_does_not_bridge_an_end_in_the_journal(store):
     assert periods(store) == [(0, 100), (500, 700), (700, 990)]
 
 
+def test_an_outdated_copy_does_not_bridge_a_release_that_came_in_a_later_period(store, clock):
+    store.commit([copy(0, 0, 900), copy(100, 200, 200), entry(800, 990)])
+    clock.uptime_s = 2 * DAY_S
+    store.commit([SavePast(None, 0)])
+    assert periods(store) == [(0, 200), (800, 990)]
+
+
 def test_a_peer_gets_the_periods_and_then_the_journal_in_the_order_of_time(store):
     store.commit([entry(500, 990), entry(600, 600), entry(100, 200, began_at=100), copy(0, 0, 50)])
     clock, *rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
