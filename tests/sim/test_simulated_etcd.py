@@ -1,5 +1,7 @@
 """With blocks claimed in etcd, no address is leased twice, however long a partition lasts."""
 
+from dataclasses import replace
+
 import pytest
 
 from ddhcp.sim.families import draw
@@ -37,6 +39,8 @@ def test_partitions_that_outlast_claims_cause_duplicates_only_without_etcd() -> 
     for seed in (3, 6, 29, 31):
         setup = draw("sites", seed, LONG_PARTITIONS)
         for has_registry in seconds:
-            report = run(Simulation(setup.replaced(has_registry=has_registry), seed))
-            seconds[has_registry] += report.duplicate_seconds
+            simulation = Simulation(setup.replaced(has_registry=has_registry), seed)
+            for host in simulation.ddhcp_hosts():  # by default, a mesh would wait a week
+                host.config = replace(host.config, prefer_availability=True)
+            seconds[has_registry] += run(simulation).duplicate_seconds
     assert seconds[True] == 0 < seconds[False]

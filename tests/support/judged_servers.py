@@ -58,7 +58,10 @@ class JudgedLan(VirtualLan):
 
     def _start_timers(self):
         """A server that starts cannot know for how long a missing one has been silent."""
-        self.down_at |= dict.fromkeys(self.undeclared, self.now + 2 * self.lost_s + 100)
+        self.down_at |= dict.fromkeys(self.undeclared, self.now + self._timer_s())
+
+    def _timer_s(self):
+        return 2 * self.lost_s + 100
 
     def _end_timer(self, server):
         if server in self.down_at:
@@ -115,6 +118,10 @@ class JudgedMesh(JudgedLan):
     def __init__(self, servers, **settings):
         self.awake_until = {}  # by address: until when its device answers probes
         super().__init__(servers, **settings)
+
+    def _timer_s(self):
+        is_default = self.shared_config().peer_down_after_s is None
+        return super()._timer_s() + (7 * 86400 if is_default else 0)
 
     def _perform(self, number, effect):
         if isinstance(effect, f.ProbeAddress) and self.now < self.awake_until.get(effect.address, 0):

@@ -142,7 +142,7 @@ def test_a_stray_peer_does_not_end_the_rule(servers, has_clients):
     stray = add_stray(lan, has_clients=has_clients)
     if has_clients:
         lan.kill(stray)
-        lan.run_for(8 * LEASE_S)
+        lan.run_for(7 * 86400 + 8 * LEASE_S)  # until it has lost its share
     household = visit(lan, 6)
     for _ in range(2):
         visit(lan, 10)

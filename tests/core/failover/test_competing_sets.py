@@ -18,7 +18,7 @@ ADDRESSES = 29
 @pytest.mark.first_case_in_ci
 def test_resumed_replicas_do_not_allocate_under_another_claim(suspended, idle_s, has_former_member, connected_s):
     """``connected_s``: a partition begins this long after the resume, in the middle of the first exchange."""
-    swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1))
+    swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1, peer_down_after_s=CLAIM_LIFETIME_S))
     running = [number for number in range(NODES) if number not in suspended]
     swarm.run_for(30)
     serve(swarm, range(NODES))

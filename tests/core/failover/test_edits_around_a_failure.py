@@ -80,7 +80,7 @@ class History:
         self.times_s = {kind: rng.choice(TIMES_S) for kind in ("default", "class", "host")}
         kind, servers = LAYOUTS[layout]
         pool = Pool(0x0A000080, 25, 8)
-        timer = {"peer_down_after_s": 2 * min(TIMES_S) + 100} if layout == "pair" else {}  # a mesh has one by default
+        timer = {"peer_down_after_s": 2 * min(TIMES_S) + 100} if layout == "pair" else {}  # a mesh waits a week
         self.lan = lan = kind(servers, seed=seed, pool=pool, lease_time_s=self.times_s["default"], **timer)
         self.unaware = set()  # the clients whose last ACK was lost
         self.clients = lan.arrive(12)

@@ -10,7 +10,7 @@ from support.virtual_swarm import VirtualSwarm
 
 
 def interrupted_merge(seed):
-    swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1), seed=seed)
+    swarm = VirtualSwarm(NODES, replace(CONFIG, replicas=1, peer_down_after_s=CLAIM_LIFETIME_S), seed=seed)
     swarm.run_for(30)
     founder, address = 0, serve(swarm, range(NODES))[0]
     swarm.run_for(5)

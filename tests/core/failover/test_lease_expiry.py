@@ -15,9 +15,9 @@ from support.virtual_swarm import VirtualSwarm
 DOWN_S = 2 * LEASE_S + 100
 
 
-def exhausted_swarm(without=()):
+def exhausted_swarm(without=(), **settings):
     """Return three nodes with every address leased, and the addresses by client."""
-    swarm = VirtualSwarm(3, replace(CONFIG, without=frozenset(without)))
+    swarm = VirtualSwarm(3, replace(CONFIG, without=frozenset(without), **settings))
     swarm.run_for(30)
     had = {}
     for _ in range(10):
@@ -80,7 +80,7 @@ def test_an_address_renewed_at_a_replica_is_not_reallocated(without):
 @pytest.mark.slow
 @pytest.mark.parametrize("is_reachable", [True, False])
 def test_an_expired_lease_is_not_reclaimed_while_a_replica_is_unreachable(is_reachable):
-    swarm, _ = exhausted_swarm()
+    swarm, _ = exhausted_swarm(peer_down_after_s=DOWN_S)
     if not is_reachable:
         swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
     swarm.run_for(LEASE_S + 20)

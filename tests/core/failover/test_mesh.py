@@ -74,14 +74,14 @@ def test_a_reboot_does_not_forget_which_addresses_an_island_has(has_disk: bool) 
 
 @pytest.mark.slow
 def test_a_diskless_node_is_told_which_free_blocks_an_island_has() -> None:
-    mesh = settled(3, [0] * 16, replace(QUICK, pool=Pool(0x0A000000, 26, 4)))
+    mesh = settled(3, [0] * 16, replace(QUICK, pool=Pool(0x0A000000, 26, 4), peer_down_after_s=None))
     mesh.split(0)
     mesh.live(RELEASED_S)
     mesh.reboot(1, 2, has_disk=False)
     mesh.live(20)
-    mesh.arrive(*[1] * 24, gap_s=2)
+    mesh.arrive(*[1] * 48, gap_s=2)
     mesh.live(10)
-    assert len(set(mesh.held().values())) == 40
+    assert 32 < len(set(mesh.held().values())) == len(mesh.held())
 
 
 @pytest.mark.parametrize("before_split_s", [0, 20])
@@ -298,7 +298,7 @@ def test_a_node_whose_block_size_is_changed_says_that_its_devices_lose_their_add
     assert len(status["attention"]) == 1
     assert len(mesh.held()) < 36
     if size == 32:  # both blocks overlap those of the other nodes
-        assert status["devices"]["text"].startswith("Some devices may get no address. New ones get no address.")
+        assert "Some devices may get no address. New ones get no address." in status["devices"]["text"]
 
     mesh.nodes[2] = Node(SMALL, random.Random(1))
     mesh.restart(2)

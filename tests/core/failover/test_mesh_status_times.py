@@ -143,7 +143,7 @@ def test_a_block_whose_claim_has_expired_shows_when_it_opens():
 @pytest.mark.slow
 def test_an_expired_address_also_waits_with_the_free_ones_of_its_allocator():
     mesh = lived_in(2)
-    reload(mesh, policy=LONGER_CLASS)
+    reload(mesh, policy=LONGER_CLASS, peer_down_after_s=2 * SHORT_S + 100)
     address = mesh.held()[0]
     mesh.stopped.add(0)
     mesh.run_for(2 * SHORT_S + 110)

@@ -85,12 +85,12 @@ class Client4:
 class Mesh(Lan6):
     """Three nodes. Clients renew at half their lease time while their node runs, and must share no address."""
 
-    def __init__(self, everywhere_s=None):
+    def __init__(self, everywhere_s=None, **more):
         self._renews_at = {}  # by client
         self._leases = {}  # by address: the client, and when its lease ends
         self._refused = {}  # by pool and node
         timeouts = {"heartbeat_s": MESH.heartbeat_s, "tentative_timeout_s": MESH.tentative_timeout_s}
-        super().__init__(3, pool=Pool(0x0A000000, 27, 4), **timeouts, **settings(everywhere_s))
+        super().__init__(3, pool=Pool(0x0A000000, 27, 4), **timeouts, **settings(everywhere_s), **more)
         for pool in LEASE_S:
             assert all(self.admit(pool, node) for node in [0] * LOST_CLIENTS + [1, 2])
         self.run_for(30)
@@ -149,7 +149,7 @@ class Mesh(Lan6):
 
 
 def kill(mesh):
-    """Cut the power of node 0, and return when it counts as down in each pool."""
+    """Cut the power of node 0, and return when it counts as down in each pool with ``prefer-availability``."""
     mesh.renew()
     mesh.stopped.add(0)
     return {pool: mesh.now + 2 * lease_s + 100 for pool, lease_s in LEASE_S.items()}
@@ -177,7 +177,7 @@ def served(mesh, down_at):
 
 @cache
 def served_without_an_edit(lose):
-    mesh = Mesh()
+    mesh = Mesh(prefer_availability=lose is kill)
     return served(mesh, lose(mesh))
 
 
@@ -191,7 +191,7 @@ def test_each_pool_reuses_a_lost_nodes_addresses_after_its_own_lease_time(lose):
 @pytest.mark.slow
 @pytest.mark.parametrize("edit", [reload, restart_cleanly])
 def test_an_undone_year_withholds_no_address(edit):
-    mesh = Mesh()
+    mesh = Mesh(prefer_availability=True)
     edit(mesh, **settings(YEAR_S))
     edit(mesh, **settings())
     assert served(mesh, kill(mesh)) == served_without_an_edit(kill)
@@ -208,7 +208,7 @@ def test_a_retired_node_leaves_no_wait_of_a_week_once_its_clients_have_renewed_t
 
 @pytest.mark.slow
 def test_a_raise_after_a_death_moves_no_takeover():
-    mesh = Mesh()
+    mesh = Mesh(prefer_availability=True)
     down_at = kill(mesh)
     reload(mesh, **settings(WEEK_S))
     assert mesh.renew() == set(LEASE_S.values())
@@ -217,7 +217,7 @@ def test_a_raise_after_a_death_moves_no_takeover():
 
 @pytest.mark.slow
 def test_the_status_names_the_timer_of_each_subnet():
-    mesh = Mesh()
+    mesh = Mesh(prefer_availability=True)
     down_at = kill(mesh)
     mesh.live_until(mesh.now + 700)
     (dead,) = [peer for peer in mesh.nodes[1].inspect.redundancy(mesh.now).peers if peer.state != "up"]
@@ -227,7 +227,7 @@ def test_the_status_names_the_timer_of_each_subnet():
 
 @pytest.mark.slow
 def test_a_forecast_names_the_timer_of_its_own_subnet():
-    mesh = Mesh()
+    mesh = Mesh(prefer_availability=True)
     down_at = kill(mesh)
     mesh.live_until(mesh.now + 800)
     address = next(x.held[0] for x in mesh._renews_at if x.at == 0 and x.valid_s == LEASE_S["guests"])

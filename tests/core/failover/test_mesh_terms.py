@@ -163,6 +163,7 @@ def test_devices_that_sleep_on_a_lowered_lease_time_withhold_only_their_own_addr
     edit(mesh, lease_time_s=SHORT_S)
     mesh.run_for(SHORT_S)
     mesh.stopped.add(0)
+    retire_stopped(mesh)
     mesh.run_for(2 * MAX_TIMEOUT_S)  # the claim of its spare block dates from before the edit
     assert fill(mesh) == SIZE - 8
 

@@ -17,7 +17,7 @@ from support.virtual_swarm import VirtualSwarm
 @pytest.mark.slow
 @pytest.mark.parametrize("is_notified", [True, False])
 def test_a_resumed_node_does_not_allocate_from_blocks_that_peers_took_over(is_notified: bool) -> None:
-    swarm = VirtualSwarm(3, CONFIG)
+    swarm = VirtualSwarm(3, replace(CONFIG, peer_down_after_s=CLAIM_LIFETIME_S))
     swarm.expects_duplicates = not is_notified
     swarm.run_for(30)
     serve(swarm, range(0, 12, 3))  # at node 0

@@ -1,6 +1,7 @@
 """Orphaned blocks, whose owner fell silent: quarantine, adoption by one survivor, and eventual release."""
 
 import random
+from dataclasses import replace
 
 import pytest
 
@@ -331,7 +332,7 @@ def partitioned_survivors(*, leases: bool) -> VirtualSwarm:
     config = NodeConfig(
         SMALL, tentative_timeout_s=3, block_timeout_s=20, spare_leases=1, learning_phase=False, needless_timeout_s=3600
     )
-    swarm = VirtualSwarm(3, config, seed=5)
+    swarm = VirtualSwarm(3, replace(config, peer_down_after_s=400), seed=5)
     swarm.run_for(30)
     for client in range(6 if leases else 0):
         (offer,) = swarm.client_sends(client % 3, message(c.DISCOVER, client))

@@ -19,6 +19,7 @@ from typing import Final
 from ...primitives.identifiers import BlockIndex
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
+from ..records import StoredMember
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component
 from ..state.lease import SELF, Lease
@@ -111,14 +112,24 @@ class Vouching(Component):
     def renewals_end_at(self, lease: Lease, replicas: ReplicaSet) -> float:
         """Return when the last renewal ends that a member which is down can have granted on this node's word."""
         ends_at = LONG_AGO
-        started_at = self._context.started_at
         for member in replicas.members.values():
             peer = self._peers.get(member.node) if member.state == DOWN else None
             if peer is None or peer.is_down or not self._context.waits_a_week_for(peer):
                 continue
-            was_down_at_start = member.lost_at is not None and member.lost_at < started_at
-            sent_until = replicas.vouched_for.get(member.node, started_at if was_down_at_start else LONG_AGO)
+            sent_until = replicas.vouched_for.get(member.node, self._sent_before_start(member, replicas))
             if lease.since is None or lease.since <= sent_until:
                 term_s = max(lease.term_s, self._times.timer_term_s(peer, replicas.index))
-                ends_at = max(ends_at, self._own_word_ends_at(peer, replicas.index, sent_until) + with_margin_s(term_s))
+                word_ends_at = self._own_word_ends_at(peer, replicas.index, sent_until)
+                if sent_until < peer.restarted_at:  # no word outlasts its receiver's restart
+                    word_ends_at = min(word_ends_at, peer.restarted_at)
+                ends_at = max(ends_at, word_ends_at + with_margin_s(term_s))
         return ends_at
+
+    def _sent_before_start(self, member: StoredMember, replicas: ReplicaSet) -> float:
+        """Return until when this node's former run may have vouched for a member that is down.
+
+        A member that is heard has rejoined if it still stores the block.
+        """
+        started_at = self._context.started_at
+        was_down = member.lost_at is not None and max(member.lost_at, replicas.joined_at) < started_at
+        return started_at if was_down and not self._peers.has_heard(member.node) else LONG_AGO
