@@ -8,7 +8,6 @@ import json
 import pytest
 
 from ddhcp.core import dotted
-from ddhcp.daemon.health.subnets import exhaustion
 from ddhcp.daemon.http import devices
 from ddhcp.daemon.links.examination import Results
 from ddhcp.daemon.runtime.deferred import settled
@@ -115,13 +114,6 @@ def test_the_devices_of_a_retired_server_are_still_counted(lan, server):
     counted = server.ask("latest-leases")
     assert (list(counted["by_node"].values()), counted["unplaced"]) == ([2], 3)
     assert all("retired" not in each["text"] for each in server.ask("status")["attention"])
-
-
-def test_a_server_that_can_lease_no_free_address_is_not_healthy(lan, server):
-    view = server.node.inspect.redundancy(lan.now)
-    assert not list(exhaustion(server.node, view, lambda room: room.free // 20, lan.now))
-    (found,) = exhaustion(server.node, view, lambda room: 0, lan.now)
-    assert "0 left for this server" in found.text
 
 
 def test_a_takeover_is_called_complete_only_at_its_last_end(lan, server):

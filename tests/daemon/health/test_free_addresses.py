@@ -401,6 +401,28 @@ def test_a_shortage_outlasts_the_partners_retirement_until_the_wait_ends():
     assert shortage(lan) == {}
 
 
+@pytest.mark.parametrize("seed", [0, 2])
+def test_a_restarted_survivor_and_its_replacement_count_alike_and_both_warn(seed):
+    lan = VirtualLan(pool=POOL, seed=seed)
+    lan.renew(lan.arrive(8))
+    lan.kill(1)
+    lan.retire(1, at=0)
+    lan.kill(0)
+    lan.start(0)
+    lan.join()
+    promised = [Host(lan, number).status()["addresses"]["available"] for number in (0, 2)]
+    assert promised == [len(lan.arrive(POOL.address_count))] * 2
+    for number in (0, 2):
+        assert "(0 left for this server, " in problems(lan, number)["pool-full"]["text"]
+
+
+def test_a_server_that_can_lease_no_free_address_warns_although_no_partner_is_missing():
+    lan = VirtualLan(1, pool=POOL)
+    lan.feed(0, e.ServerLinkDown())  # so it can claim no further block
+    lan.arrive(POOL.address_count)
+    assert "(0 left for this server, " in shortage(lan)["pool-full"]["text"]
+
+
 def test_a_server_that_is_cut_off_from_its_partner_is_told_to_repair_the_link():
     lan = site(2)
     lan.partition(splits_lan=False)
