@@ -294,7 +294,9 @@ def test_a_node_whose_block_size_is_changed_says_that_its_devices_lose_their_add
         status = Host(mesh, 2).status()
         assert status["devices"]["known"] == "some"
         assert status["attention"][0]["name"] == "block-size-differs"
-        assert Host(mesh, 0).status()["devices"]["known"] == "all"
+        at_peer = Host(mesh, 0).status()["devices"]
+        assert at_peer["known"] == "all"
+        assert "Unless" not in status["devices"]["text"] + at_peer["text"]  # each hears that the other runs
     assert len(status["attention"]) == 1
     assert len(mesh.held()) < 36
     if size == 32:  # both blocks overlap those of the other nodes
