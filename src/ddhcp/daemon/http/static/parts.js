@@ -102,16 +102,16 @@ export const percentUsed = ({ free, size, available }) => (available ? (100 * (s
 export function Usage({ of, name }) {
   if (!of.size) return html`<p class="usage quiet small">No dynamic addresses, ${count(of.reservations ?? 0)} reserved</p>`;
   const percent = percentUsed(of);
-  const kept = Number.isSafeInteger(of.size) ? of.size - of.used - of.free : 0;
+  const notFree = Number.isSafeInteger(of.size) ? of.size - of.used - of.free : 0;
   const size = of.size >= 1e12 ? of.size.toExponential(0) : count(of.size);
   return html`
     <div class="usage">
       <div class="meter" role="meter" aria-label=${`Use of ${name}`} aria-valuenow=${Math.floor(percent)} data-level=${of.level}>
         <div style=${{ width: `${Math.ceil(percent)}%` }} />
       </div>
-      <p class="quiet small">${count(of.used)} of ${size} used${kept > 0 && `, ${count(kept)} kept for former clients`}${of.reservations > 0 && `, plus ${count(of.reservations)} reserved`}</p>
+      <p class="quiet small">${count(of.used)} of ${size} used${notFree > 0 && `, ${count(notFree)} not free yet`}${of.reservations > 0 && `, plus ${count(of.reservations)} reserved`}</p>
       ${of.free > of.available && html`<p class="quiet small">${count(of.available)} free, ${count(of.free - of.available)} withheld</p>`}
-      ${of.kept > 0 && html`<p class="quiet small" title="While a server is missing, no other device gets these addresses">${count(of.kept)} kept for absent devices</p>`}
+      ${of.kept > 0 && html`<p class="quiet small" title="While a server is missing, no other device gets these addresses">Of the unused, ${count(of.kept)} kept for absent devices</p>`}
     </div>`;
 }
 

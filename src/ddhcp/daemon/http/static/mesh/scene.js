@@ -90,6 +90,10 @@ export function withLeases(scene, leases, isPartial, now) {
     if (isNew && scene.devices && !isPartial && !scene.isPartial) events.push({ ...event, kind: "new" });
     devices.set(id, device);
   }
+  // The devices of a missing node stay on its tile after their leases have ended: that is when they lack service.
+  for (const [id, device] of scene.devices ?? []) {
+    if (!devices.has(id) && scene.nodes.get(device.node?.address)?.state === "missing") devices.set(id, device);
+  }
   return { ...scene, devices, isPartial, events: latest([...events, ...scene.events]) };
 }
 
