@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from bench import mesh_sizes, sections, visitors
+from ddhcp.core.events import RetirePeer
 
 pytestmark = pytest.mark.slow
 
@@ -39,7 +40,9 @@ def test_a_node_closes_its_channels_to_replaced_nodes(tmp_path: Path, monkeypatc
     mesh.visit(24)
     assert {each.peer.address for each in channels.all()} == first
     for _ in range(3):
+        former = mesh.addresses[-1]
         mesh.replace_node()
+        mesh.feed(0, RetirePeer(former))
         mesh.run_for(3600)
         mesh.visit(24)
     assert {each.peer.address for each in channels.all()} & first == set(mesh.addresses[1:-1])

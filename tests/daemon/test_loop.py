@@ -72,6 +72,7 @@ class RecordingStore(MemoryStore):
 
 
 @pytest.mark.slow
+@pytest.mark.interpreted
 def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node, store = FailingNode(failures=2), RecordingStore()

@@ -128,7 +128,7 @@ def test_the_pages_follow_the_mesh(site: Site, page: Page) -> None:
     expect(page.locator("#mesh")).to_have_text("1 of 2 nodes heard")
     expect(cellar).to_contain_text("missing")
     expect(page.locator("#latest [data-kind=lost]")).to_contain_text("cellar")
-    expect(page.locator("main :is(.panel, .problem)[data-level=warning]:visible")).to_have_count(1)
+    expect(page.locator("main :is(.panel, .problem)[data-level=warning]:visible")).to_have_count(2)
     page.get_by_role("link", name="Open the servers").click()
     search = page.get_by_label("Search nodes")
     expect(search).to_be_visible()

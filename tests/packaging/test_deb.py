@@ -86,7 +86,7 @@ def test_programs_pages_and_completions_are_installed(machine: Machine) -> None:
     assert machine.path("/usr/share/fish/vendor_completions.d/ddhcpctl.fish").exists()
     place = "/usr/share/bash-completion/completions/ddhcpctl"
     completed = machine.run(
-        "bash", "-c", f'. {place}; COMP_WORDS=(ddhcpctl ex) COMP_CWORD=1; _shtab_ddhcpctl; echo "${{COMPREPLY[@]}}"'
+        "bash", "-c", f'. {place}; COMP_WORDS=(ddhcpctl expl) COMP_CWORD=1; _shtab_ddhcpctl; echo "${{COMPREPLY[@]}}"'
     )
     assert completed == "explain\n"
 

@@ -124,7 +124,8 @@ def test_init_stores_what_the_operator_said(monkeypatch, flags, routers, answers
     link = Link(SimpleNamespace(name="eth0", index=1, ipv6=()), OWN, routers, (OWN.ip,))
     policy, _ = choose_policy(options, Dialogue(is_interactive=bool(answers)), [link], Predecessor())
     usual = 'dhcp.lease-time = "1h"\n' + ("" if options.mesh else 'store.history = "30d"\n')
-    assert tomllib.loads(policy) == tomllib.loads(f'{usual}{stored}ranges = ["10.0.0.100-10.0.0.249"]')
+    first = 10 if options.mesh else 100
+    assert tomllib.loads(policy) == tomllib.loads(f'{usual}{stored}ranges = ["10.0.0.{first}-10.0.0.249"]')
 
 
 @pytest.mark.parametrize(

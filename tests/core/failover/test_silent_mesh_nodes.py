@@ -298,6 +298,19 @@ def test_a_witness_that_was_declared_down_serves_only_on_the_heads_word():
     assert state(mesh, 2, device.address) == "normal"
 
 
+def test_a_witness_that_is_heard_again_is_not_due_to_be_declared_down():
+    mesh, device = with_resident()
+    mesh.split(2)
+    mesh.live(LONG_S)
+    mesh.cut = lambda sender, receiver: receiver == 2
+    mesh.restart(2)
+    components = mesh.nodes[0]._components
+    mesh.run_for(2)
+    silent = components.peers.get(mesh.addresses[2])
+    assert silent.is_unreachable
+    assert components.selector._vouching.down_at(components.replica_sets.at(device.address), silent) > mesh.now
+
+
 def test_an_invitation_across_the_split_does_not_stop_the_witnesses():
     mesh, roamer = with_resident(4)
     address = roamer.address

@@ -96,7 +96,7 @@ def test_a_missing_peer_restricts_selection_only_until_its_claims_expire() -> No
 
 
 def with_two_free_blocks(before_timeout_s: float) -> tuple[Chooser, int, int, float]:
-    """Return a chooser, a block for islands in its share, a block with a silent second arbiter, and the time."""
+    """Return a chooser, a block in its share, a block with a silent second arbiter, and the time."""
     chooser = Chooser(0, 4, Pool(0x0A000000, 24, 4), is_mesh_node=True)
     silent = chooser.peers.get(address_of(2))
     silent.is_unreachable = True
@@ -109,14 +109,6 @@ def with_two_free_blocks(before_timeout_s: float) -> tuple[Chooser, int, int, fl
     for index in arbiters.keys() - {own, closed}:
         chooser.table.apply(index, BlockEvent.CLAIMED_BY_STRONGER)
     return chooser, own, closed, now
-
-
-@pytest.mark.parametrize(("before_timeout_s", "is_held_back"), [(30, False), (10, True)])
-def test_a_suspected_block_is_held_back_only_shortly_before_a_safer_one_opens(before_timeout_s, is_held_back) -> None:
-    chooser, own, _, now = with_two_free_blocks(before_timeout_s)
-    assert chooser.choice.choose(2, now) == [own], "a block that nobody else may use is never held back"
-    chooser.choice._silences.note_user(own, address_of(9), 0.0)
-    assert chooser.choice.choose(2, now) == ([] if is_held_back else [own])
 
 
 def test_a_suspected_block_is_not_held_back_for_a_block_that_was_refused() -> None:

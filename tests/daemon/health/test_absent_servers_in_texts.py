@@ -51,7 +51,7 @@ def test_an_address_in_use_on_an_island_is_not_called_free(replicas):
     mesh.live(400)
     said = explained(Host(mesh, 0), mesh.held()[device.number])
     assert "is free" not in said
-    assert "another server may still use it" in said
+    assert ("is kept for that device" if replicas else "another server may still use it") in said
 
 
 def test_a_missing_mesh_node_does_not_limit_new_clients_to_the_own_addresses():

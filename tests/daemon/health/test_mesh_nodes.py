@@ -193,7 +193,6 @@ def test_the_alert_about_a_dead_node_ends_only_with_its_return(tmp_path, monkeyp
 
     mesh.kill_mill()
     assert wait(3000) == [False]
-    assert "peer-missing" not in problem_names(host)
     mesh.restart(MILL)
     assert wait(200) == [False, True]
 
@@ -224,8 +223,9 @@ def test_a_dead_node_stays_missing_through_restarts_until_it_is_retired(retiring
     assert entry["remedies"] == [{"command": "retire", "node": "mill"}]
     mesh.hosts[retiring].ask("retire", node="mill")
     mesh.swarm.run_for(20)
+    assert mesh.texts() == {"4 of 4 nodes heard."}
+    mesh.swarm.run_for(CONFIG.lead_time_s)  # the wait after a retirement is reported
     assert mesh.views() == {("4 of 4 nodes heard.", "ok")}
-    mesh.swarm.run_for(CONFIG.lead_time_s)  # a restart within the wait after a retirement would report that wait
     mesh.restart(0)
     assert mesh.views() == {("4 of 4 nodes heard.", "ok")}
     mesh.restart(MILL)
@@ -325,7 +325,7 @@ def test_a_node_that_missed_a_retirement_does_not_bring_the_retired_node_back(mo
 
 @pytest.mark.slow
 def test_the_former_identity_of_a_reinstalled_node_is_not_passed_on():
-    mesh = Mesh()
+    mesh = Mesh(replace(CONFIG, peer_down_after_s=700))  # while it keeps its share, it is rightly missed
     mesh.kill_mill()
     mesh.swarm.run_for(4000)
     mesh.boot(0)

@@ -379,7 +379,7 @@ def test_only_the_smaller_side_of_a_mesh_warns_of_a_split_and_not_for_ever(monke
     mesh.cut = lambda sender, receiver: (sender < 2) != (receiver < 2)
     mesh.run_for(3600)
     status = Host(mesh, 0).status()
-    assert (status["health"], status["devices"]["level"]) == ("warning", "ok")
+    assert (status["health"], status["devices"]["level"]) == ("warning", "warning")
     (entry,) = status["attention"]
     assert entry["text"].startswith("3 of 4 other nodes are out of reach")
     assert [each["name"] for each in Host(mesh, 4).status()["problems"]] == ["nodes-missing"]
@@ -627,7 +627,7 @@ def test_a_full_pool_names_the_missing_partner_whose_expired_leases_are_not_reus
 
 
 def test_a_mesh_with_plenty_of_addresses_does_not_advise_to_end_a_wait():
-    mesh = living_mesh(0, 1, 2, 3)
+    mesh = living_mesh(0, 1, 2, 3, config=replace(MESH, peer_down_after_s=340))
     mesh.split(3)
     mesh.live(360)
     statuses = [Host(mesh, node).status() for node in range(3)]

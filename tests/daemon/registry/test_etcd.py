@@ -316,7 +316,7 @@ def test_etcd_errors_are_reported_in_one_line(member: tuple[str, ssl.SSLContext]
         (url, context, ("root", "wrong"), "authentication failed"),
         (url, context, None, "user name is empty"),
         (url, ssl.create_default_context(), USER, "CERTIFICATE_VERIFY_FAILED"),
-        (url.replace("127.0.0.1", "localhost"), context, USER, "doesn't match"),
+        (url.replace("127.0.0.1", "localhost"), context, USER, "Hostname mismatch"),
         (f"http://127.0.0.1:{free_port()}", None, None, "Connection refused"),
     ):
         with pytest.raises(EtcdError, match=why) as error:

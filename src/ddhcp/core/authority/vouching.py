@@ -100,7 +100,7 @@ class Vouching(Component):
         else:
             may_declare = silent.address in replicas.invited
         # A node that is heard again, but has yet to answer, would be declared down and invited in a loop.
-        silent_since = max(max(silent.failed_at, silent.heard_at), self._context.started_at)
+        silent_since = max(silent.failed_at, silent.heard_at, self._context.started_at)
         return self._own_word_ends_at(silent, replicas.index, silent_since) if may_declare else math.inf
 
     def on_declared_down(self, replicas: ReplicaSet, member: Peer, now: float) -> None:

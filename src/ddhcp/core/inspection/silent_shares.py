@@ -29,8 +29,8 @@ class SilentShares(Component):
         self._components = components
 
     def keepers(self, now: float) -> dict[NodeIdentity, Peer]:
-        """Return the silent mesh nodes that still keep addresses."""
-        if not self._sharing.is_mesh_node or self._components.learning.is_running:
+        """Return the silent mesh nodes that still keep addresses. Without a link, nobody can be called silent."""
+        if not self._sharing.is_mesh_node or self._components.learning.is_running or not self._context.link_up:
             return {}
         silent = [peer for peer in self._peers if self._silences.of_node(peer.address, now) != TRUSTED]
         return {peer.address: peer for peer in silent if now < kept_until(self._context, peer)}
