@@ -36,6 +36,7 @@ from support.virtual_swarm import VirtualSwarm
 NAMES = ("hall", "cafe", "roof-10", "roof-2", "mill")
 MILL = 4
 WITHOUT_MILL = "4 of 5 nodes heard. Missing: mill."
+TIMED = replace(CONFIG, peer_down_after_s=700)  # a dead node soon loses its share, and only its name is passed on
 
 
 class Mesh(VirtualCluster):
@@ -237,7 +238,7 @@ def test_a_dead_node_stays_missing_through_restarts_until_it_is_retired(retiring
 def test_a_dead_node_is_forgotten_in_the_end(monkeypatch):
     for module in (persisted_peers, mesh_nodes):
         monkeypatch.setattr(module, "ABSENT_KEPT_S", 3000.0)
-    mesh = Mesh()
+    mesh = Mesh(TIMED)
     mesh.kill_mill()
     mesh.swarm.run_for(6000)
     mesh.restart(1)
@@ -307,7 +308,7 @@ def test_a_dead_node_is_named_after_all_others_have_lost_their_stores(config, de
 @pytest.mark.interpreted
 def test_a_node_that_missed_a_retirement_does_not_bring_the_retired_node_back(monkeypatch):
     monkeypatch.setattr(roster, "FEW_PEERS", 0)  # a large mesh does not repeat its verdicts for a node that starts
-    mesh = Mesh()
+    mesh = Mesh(TIMED)
     mesh.kill_mill()
     mesh.swarm.run_for(4000)
     mesh.boot(0, 2, 3)
@@ -325,7 +326,7 @@ def test_a_node_that_missed_a_retirement_does_not_bring_the_retired_node_back(mo
 
 @pytest.mark.slow
 def test_the_former_identity_of_a_reinstalled_node_is_not_passed_on():
-    mesh = Mesh(replace(CONFIG, peer_down_after_s=700))  # while it keeps its share, it is rightly missed
+    mesh = Mesh(TIMED)
     mesh.kill_mill()
     mesh.swarm.run_for(4000)
     mesh.boot(0)
@@ -339,7 +340,7 @@ def test_the_former_identity_of_a_reinstalled_node_is_not_passed_on():
 @pytest.mark.interpreted
 def test_reboots_do_not_prolong_the_time_for_which_a_dead_node_counts(monkeypatch):
     monkeypatch.setattr(sightings, "ABSENT_KEPT_S", 5000.0)
-    mesh = Mesh()
+    mesh = Mesh(TIMED)
     mesh.kill_mill()
     for number in (0, 1, 2, 3, 0, 1):
         mesh.swarm.run_for(700)
