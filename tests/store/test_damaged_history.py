@@ -15,12 +15,13 @@ from ddhcp.core.records import StoredBlock, StoredLease, StoredPast, StoredPeer
 from ddhcp.store import database, rescue
 from ddhcp.store.backup import copy_database
 from ddhcp.store.committer import Committer
+from ddhcp.store.connection import PAGE_BYTES
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
 from ddhcp.store.writer import WriterThread
 from support.stores import committed, load_store
 
-PAGE = 4096
+PAGE = PAGE_BYTES
 PERIODS = 2000
 ADDRESSES = range(0x0A000064, 0x0A000078)
 FIRST_AT = 1_760_000_000

@@ -49,7 +49,7 @@ def times(store, subject=1):
     return [tuple(round(at - BOOTED_AT) for at in row[2:5]) for row in rows]
 
 
-def test_a_new_lease_and_a_renewal_each_write_one_page(store):
+def test_a_new_lease_and_a_renewal_each_write_one_small_page(store):
     def pages():
         return store._connection().execute("pragma wal_checkpoint(restart)").fetchone()[1]
 
@@ -58,6 +58,7 @@ def test_a_new_lease_and_a_renewal_each_write_one_page(store):
     assert pages() == 1
     store.commit([LEASE, renewal()])
     assert pages() == 1
+    assert store._connection().execute("pragma page_size").fetchone() == (2048,)
 
 
 @pytest.mark.parametrize("subject", [1, PHONE, "NAME"])
