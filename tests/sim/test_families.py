@@ -216,6 +216,8 @@ REGRESSIONS = {
     "a refusal counts as a release, although the partner acknowledges the same message": ("ipv6-edits", 852014, {}),
     "one IPv6 subnet's lease time limits another's while a partner is missing": ("ipv6-edits", 9700007, {}),
     "a reserved host gets a dynamic address from a server that has just got its block": ("clocks", 24980001, {}),
+    "a node that returns is told to keep out of its former block for its own week": ("cuts", 9, {}),
+    "the week in a relayed claim counts although the owner is heard": ("cuts", 3, {}),
 }
 
 

@@ -12,6 +12,7 @@ from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Policy, Probe, Reservation
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
+from ddhcp.swarm import HeardClaim, Hearsay
 from support.mesh_edits import reload, running
 from support.swarm_helpers import message
 from support.virtual_lan import VirtualLan
@@ -110,6 +111,41 @@ def test_a_restart_keeps_a_spare_block_that_no_replica_stores():
     mesh.reboot(0, 5)
     mesh.run_for(LONG_S)
     assert [view.state for view in mesh.nodes[0].block_views(mesh.now) if view.index == index] == [2]
+
+
+def test_the_last_node_to_return_from_a_power_cut_does_not_wait_a_week_for_itself():
+    mesh = VirtualMesh(4, CONFIG)
+    mesh.run_for(100)
+    mesh.stopped.update(range(4))
+    mesh.run_for(30)
+    for node in range(4):
+        mesh.restart(node)
+        mesh.run_for(5)
+    mesh.run_for(LONG_S)
+    assert len(crowd(mesh, *range(4))) == SIZE
+
+
+@pytest.mark.parametrize("is_heard", [False, True])
+def test_a_relayed_week_counts_only_while_the_owner_is_silent_here_too(is_heard):
+    mesh = VirtualMesh(3, CONFIG)
+    mesh.cut = lambda sender, receiver: sender == 2 and not is_heard
+    mesh.run_for(LONG_S)
+    components = mesh.nodes[0]._components
+    reporter, owner = map(components.peers.get, mesh.addresses[1:])
+    index = next(index for index in range(8) if components.table.get(index) is None)
+    report = Hearsay((HeardClaim(index, 7 * DAY_S, owner.node_id, owner.address),))
+    components.peer_claims.on_hearsay(report, reporter, mesh.now)
+    assert (components.table.get(index).claim_expires_at < mesh.now + 2 * LEASE_S) == is_heard
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_a_long_claim_of_a_spare_block_ends_with_the_lease_time_once_its_owner_is_down(is_down):
+    mesh = VirtualMesh(3, replace(CONFIG, block_timeout_s=LONG_S))
+    (index,) = mesh.disks[2].blocks
+    mesh.stopped.add(2)
+    if is_down:
+        mesh.feed(0, e.RetirePeer(mesh.addresses[2]))
+    assert (mesh.nodes[0]._components.table.get(index).claim_expires_at < mesh.now + 2 * LEASE_S) == is_down
 
 
 @pytest.mark.parametrize(("days", "is_whole"), [(6.9, False), (8.5, True)])
