@@ -420,7 +420,9 @@ def test_a_server_that_can_lease_no_free_address_warns_although_no_partner_is_mi
     lan = VirtualLan(1, pool=POOL)
     lan.feed(0, e.ServerLinkDown())  # so it can claim no further block
     lan.arrive(POOL.address_count)
-    assert "(0 left for this server, " in shortage(lan)["pool-full"]["text"]
+    text = shortage(lan)["pool-full"]["text"]
+    assert "(0 left for this server, " in text
+    assert text.endswith("Repair the server link.")
 
 
 def test_a_server_that_is_cut_off_from_its_partner_is_told_to_repair_the_link():

@@ -3,6 +3,7 @@
 import heapq
 import os
 import random
+from collections import defaultdict
 from dataclasses import replace
 from functools import partial
 
@@ -27,17 +28,21 @@ SMALL = {"pool": Pool(0x0A000080, 26, 8), "lease_time_s": LEASE_S}
 
 
 class EtcdSite(VirtualLan):
-    """One server, to which etcd grants every block unless a partition cuts the uplink."""
+    """Servers to which etcd grants every block, unless it is silent or a partition cuts the uplink."""
 
-    def __init__(self):
-        self.registered = set()
-        super().__init__(1, has_registry=True, learning_phase=False, spare_leases=8, **SMALL)
+    def __init__(self, servers=1):
+        self.registered = defaultdict(set)
+        self.is_etcd_silent = False
+        super().__init__(servers, has_registry=True, learning_phase=False, spare_leases=8, **SMALL)
 
     def _perform(self, number, effect):
         super()._perform(number, effect)
-        if isinstance(effect, f.AskRegistry) and not self.cut(number, None):
-            self.registered = self.registered.union(index for index, _ in effect.wanted).difference(effect.unwanted)
-            answer = e.RegistryAnswered(effect.number, "", effect.ttl_s, tuple(self.registered))
+        if isinstance(effect, f.AskRegistry) and not (self.is_etcd_silent or self.cut(number, None)):
+            blocks = self.registered[number]
+            blocks.update(index for index, _ in effect.wanted)
+            blocks.difference_update(effect.unwanted)
+            nodes = tuple(self.addresses)
+            answer = e.RegistryAnswered(effect.number, "", effect.ttl_s, tuple(blocks), (), nodes)
             self._sequence += 1
             heapq.heappush(self._in_flight, (self.now + self.delay_s, self._sequence, number, answer))
 
@@ -151,6 +156,20 @@ def test_a_site_without_etcd_serves_new_devices_until_its_blocks_are_full():
     site.run_for(30)
     assert verdict(site)["new"] == "all"
     assert site.arrive(1)
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_while_etcd_is_silent_no_unclaimed_address_counts_as_available(servers):
+    site = EtcdSite(servers)
+    site.arrive(3)
+    site.run_for(30)
+    site.is_etcd_silent = True
+    site.run_for(60)
+    counts = Host(site, 0).status()["addresses"]
+    assert counts["free"] > counts["available"] == len(site.arrive(64))
+    status = Host(site, 0).status()
+    assert status["addresses"]["available"] == 0
+    assert all("Repair etcd" in each["text"] for each in status["attention"])
 
 
 def test_a_site_that_restarts_without_etcd_renews_for_as_long_as_it_says():
