@@ -341,6 +341,7 @@ def test_kept_addresses_are_counted(absent_regulars):
     assert [(row["free"], row["kept"]) for row in server.json("subnets")["subnets"]] == [(30, 16)]
     assert re.search(r"free +kept +full.*\n.* 30 +16 +0 %", server.ctl("subnets"))
     assert 'ddhcp_subnet_kept_addresses{subnet="10.0.0.128/27"} 16.0' in server.http("/metrics")
+    assert len(server.json("leases", "--state", "expired")["clients"]) == 16
 
 
 def test_a_kept_address_can_be_released(absent_regulars):
