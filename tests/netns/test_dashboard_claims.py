@@ -11,13 +11,15 @@ from ddhcp.core import Pool, dotted
 from ddhcp.daemon.http import devices
 from ddhcp.daemon.links.examination import Results
 from ddhcp.daemon.runtime.deferred import settled
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
 from support.browser import change, chromium, confirm, device_row, fill, go, press, review, visit
 from support.managed_lan6 import TOKEN, ManagedLan6
 from support.virtual_lan import mac
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("isolated")]
 
-FIRST, SUCCESSOR = (mac(number).hex(":").upper() for number in (1, 9))
+FIRST, SECOND, SUCCESSOR = (mac(number).hex(":").upper() for number in (1, 2, 9))
 POLICY = """
 dhcp.lease-time = "1h"
 options.dns-servers = "10.0.0.53"
@@ -57,6 +59,15 @@ def test_saved_means_that_devices_get_it(lan, open_page):
         expect(device_row(page, "10.0.0.9")).to_contain_text("Office printer")
         expect(device_row(page, FIRST)).not_to_contain_text("Office printer")
 
+        change(page, "Add reservation", {"mac": SECOND, "address": "10.0.0.8"})
+        go(page, f"devices/{SECOND}")
+        change(page, "Set name", {"hostname": "scanner"})
+        expect(page.locator("#reservations .entry")).to_have_text([re.compile(r"(?=.*scanner).*10\.0\.0\.8")])
+        go(page, "devices")
+        review(page, "Add reservation", {"mac": FIRST[:-1], "address": "10.0.0.7"})
+        expect(page.locator("#change .error")).to_contain_text("may be cut off")
+        press(page, "Cancel")
+
         review(page, "Deny a device", {"mac": f"{FIRST} {SUCCESSOR}"})
         expect(page.locator("#change .error")).to_contain_text("one device at a time")
         fill(page, {"mac": FIRST[:-1]})
@@ -95,6 +106,9 @@ def test_a_check_a_crash_and_a_retirement_are_shown_as_they_are(lan, open_page):
     with open_page(0) as page:
         go(page, "devices")
         expect(page.locator("#devices")).to_contain_text("at most")
+        with page.expect_download() as export:
+            press(page, "Export leases")
+        assert "at most" in export.value.path().read_text()
     assert lan.renew(list(lan.held), at=1) == {3600}
     lan.pass_time(5)
     lan.kill(1)
@@ -143,6 +157,29 @@ def test_an_address_that_is_reserved_for_an_absent_device_shows_its_own_history(
         go(page, f"devices/{address}")
         expect(page.locator("h1")).to_contain_text(SUCCESSOR)
         expect(page.locator("#history li")).to_contain_text([FIRST])
+
+
+def test_a_device_is_leased_after_a_decline_and_last_seen_after_a_restart_of_both(lan, open_page):
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.DECLINE,)), c.OPT_REQUESTED_ADDRESS: lan.held.pop(1).to_bytes(4)}
+    for number in lan.running():
+        lan.client_sends(number, Message(xid=5, chaddr=mac(1).ljust(16, b"\0"), options=options))
+    lan.pass_time(15)
+    assert lan.boot(1)
+    with open_page(0) as page:
+        go(page, "devices")
+        expect(device_row(page, FIRST).locator(".state")).to_have_text("leased")
+        expect(page.get_by_role("button", name=f"Reserve {dotted(lan.held[1])}")).to_be_visible()
+
+    lan.pass_time(120)
+    histories = [server.history for server in lan.servers]
+    lan.stop(0)
+    lan.stop(1)
+    lan.start(0, 1)
+    for number, history in enumerate(histories):
+        lan.manage_anew(number).history = history  # as from the same disk
+    with open_page(0) as page:
+        go(page, "devices")
+        expect(page.locator("#devices tbody tr")).to_contain_text([re.compile(r"\dm( \d+s)? ago")] * 8)
 
 
 def test_both_pages_give_a_takeover_in_two_stages_the_same_ends(lan, open_page):

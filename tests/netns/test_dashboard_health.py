@@ -12,6 +12,7 @@ from ddhcp.testbed.waiting import wait_until
 from support.browser import DESKTOP, chromium, device_row, go, press, visit
 from support.hosts import TIMEOUT_S, Switch
 from support.managed_lan6 import TOKEN
+from support.setup_site import AWAIT_EXIT
 from support.subnet_redundancy import lan
 
 __all__ = ["lan"]  # fixtures
@@ -22,6 +23,7 @@ SIZE = 40
 DEAD_RESOLVER = "192.168.9.53"
 SMALL_PHONE = {"width": 360, "height": 740}
 CUT = "add table ip6 cut; add chain ip6 cut in { type filter hook input priority 0; policy drop; }"
+DEAF = "add table ip deaf; add chain ip deaf in { type filter hook input priority 0; }; add rule ip deaf in"
 
 
 @pytest.fixture
@@ -100,6 +102,42 @@ def test_a_full_pool_a_deleted_subnet_and_a_cut_cable_are_called_what_they_are(p
     garage.run(f"nft '{CUT}'")
     expect(page.locator("#servers .pill")).to_have_text(["this server", "cut off"])
     expect(page.locator("#servers button")).to_have_count(0)
+
+
+@pytest.mark.repetition
+def test_a_lone_server_behind_a_firewall_says_what_its_check_cannot_know(tmp_path):
+    with contextlib.closing(Switch(tmp_path, "switch1", "192.168.9.1")) as switch, chromium() as browser:
+        roof = switch.host("roof", "192.168.9.2")
+        url = roof.json("ddhcp init")["dashboard"]
+        roof.run(f"nft '{DEAF} udp dport 67 drop'")
+        assert not switch.lease(phones(1), timeout_s=1)
+        with visit(browser, url) as page:
+            press(page, "Check now")
+            expect(page.locator("#check-result")).to_contain_text("cannot test whether requests reach it")
+
+
+@pytest.mark.repetition
+def test_a_restarted_survivor_and_its_replacement_both_warn_of_a_full_pool(pair):
+    switch, roof, garage, page = pair
+    early, later = phones(SIZE)[:8], phones(SIZE)[8:]
+    assert switch.lease(early)
+    garage.close()
+    problem(page, "Server missing").get_by_role("button", name="Declare garage down").click()
+    press(page, "Declare down")
+    problem(page, "Server missing").get_by_role("button", name="Retire garage").click()
+    press(page, "Retire")
+    expect(page.locator("#notice")).to_contain_text("garage is retired")
+    roof.run(f"ddhcpctl drain; {AWAIT_EXIT}")
+    join_command = roof.json("ddhcp init")["join_command"]
+    url = switch.host("shed", "192.168.9.4").json(join_command)["dashboard"]
+    expect(page.locator("#server-total")).to_have_text("2 of 2 servers heard")
+    assert switch.lease(later[: roof.json("ddhcpctl status")["addresses"]["available"]])
+    assert not switch.lease(later[-1:], timeout_s=1)
+    with visit(page.context.browser, url) as replacement:
+        for each in (page, replacement):
+            expect(problem(each, "No free address")).to_contain_text("0 left for this server")
+            expect(each.locator("#free-total")).to_have_text("0 free addresses")
+            expect(each.locator("#health")).to_have_text("warning")
 
 
 def test_a_partner_does_not_count_as_heard_before_it_has_answered(lan):

@@ -12,6 +12,15 @@ from support.served_cluster import ServedCluster
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
+COVERED_NAMES = """() => {
+  document.querySelector(".trail svg").style.pointerEvents = "all";
+  return [...document.querySelectorAll(".tile strong, .device")].filter((name) => {
+    name.scrollIntoView({ block: "center" });
+    const { x, y, width, height } = name.getBoundingClientRect();
+    return document.elementFromPoint(x + width / 2, y + height / 2).closest(".trail");
+  }).map((name) => name.textContent);
+}"""
+
 
 class Stage:
     """Answers a page with variations of what a virtual node has answered."""
@@ -115,6 +124,18 @@ def test_a_roam_is_not_dated_before_the_device_was_last_seen_elsewhere(stage):
     stage.put("phone", "10.0.0.1", 2, there_s=3600)
     stage.refresh()
     expect(stage.page.locator("#latest time")).to_have_text(re.compile(r"^\d+s ago"))
+
+
+def test_the_arrow_of_a_roam_passes_behind_names(stage):
+    stage.page.set_viewport_size(PHONE)  # so the arrow crosses two rows of tiles
+    stage.page.emulate_media(reduced_motion="reduce")
+    for number in range(stage.size):
+        stage.put(f"phone-{number}", f"10.0.0.{number}", number)
+    stage.open()
+    stage.put("phone-0", "10.0.0.0", 4)
+    stage.refresh()
+    expect(stage.page.locator(".trail .way")).to_be_attached()
+    assert stage.page.evaluate(COVERED_NAMES) == []
 
 
 def test_a_device_of_unknown_place_is_counted_and_its_renewal_is_no_event(stage):
