@@ -293,12 +293,6 @@ class Session:
     def statistics(self) -> dict[str, int]:
         return self.node.statistics()
 
-    def dns_name(self, address: int) -> str | None:
-        return None
-
-    def why_no_dns_name(self, address: int) -> str | None:
-        return None
-
     def daemon_state(self) -> DaemonState:
         return DaemonState("server0", self.server_link, (LINK.name,), (), "sqlite", None, self.now)
 

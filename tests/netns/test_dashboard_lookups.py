@@ -47,7 +47,7 @@ def test_counts_past_holders_and_changes_after_a_device_has_left(lived_in: Lived
 def test_reserve_serves_the_device_of_its_row(lived_in: LivedInLan) -> None:
     server = lived_in.servers[0]
     residents = lived_in.residents
-    server.dns_name = {residents.acks["speaker"].yiaddr: f"speaker.{DOMAIN}"}.get
+    server.api.dns_name = {residents.acks["speaker"].yiaddr: f"speaker.{DOMAIN}"}.get
     residents.boot(replace(residents.devices["extender"], name="pi", client_id=bytes.fromhex("01b827eb000001")))
     server.ask("set-entry", form="subnet", key=f"subnet {GUESTS}0/24", values={"reservations-only": "true"})
     visitor = newcomer(1, GUESTS)

@@ -44,12 +44,6 @@ class BridgedNode:
     def statistics(self) -> dict[str, int]:
         return self.node.statistics()
 
-    def dns_name(self, address: int) -> str | None:
-        return None
-
-    def why_no_dns_name(self, address: int) -> str | None:
-        return None
-
     def daemon_state(self) -> DaemonState:
         return DaemonState("server0", True, ("client0",), (), "sqlite", self.store_error, 5.0)
 

@@ -61,12 +61,6 @@ class Server:
     def statistics(self):
         return self.node.statistics()
 
-    def dns_name(self, address: int) -> str | None:
-        return None
-
-    def why_no_dns_name(self, address: int) -> str | None:
-        return None
-
     def daemon_state(self):
         return DaemonState("server0", True, ("client0",), (), "sqlite", None, 10.0)
 

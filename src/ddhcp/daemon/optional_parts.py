@@ -119,6 +119,8 @@ class OptionalParts:
             log=self.log, clock=boot_time,
         )  # fmt: skip
         self.timed.add(self.names.deadline, self.names.run)
+        self.api.dns_name = self.names.name_at
+        self.api.why_no_dns_name = self.names.why_unnamed
         self.api.health.tsig_key = config.key.line() if config.key is not None else ""
 
     def configure_names(self, settings: Settings) -> None:

@@ -95,11 +95,11 @@ def test_explain_gives_the_dns_name_or_its_holder(lan):
     server = lan.servers[0]
     assert lan.boot(1)
     assert not any("DNS" in each for each in said(server))
-    server.why_no_dns_name = {lan.held[1]: "pi.lan belongs to 10.0.0.77"}.get
+    server.api.why_no_dns_name = {lan.held[1]: "pi.lan belongs to 10.0.0.77"}.get
     for subject in (DEVICE, dotted(lan.held[1])):
         assert said(server, subject)[1] == "It has no DNS name: pi.lan belongs to 10.0.0.77."
     assert "10.0.0.77" in json.loads(server.http(f"/api/v1/devices/{DEVICE}"))["dns"]
-    server.dns_name = lambda address: "pi.lan"
+    server.api.dns_name = lambda address: "pi.lan"
     server.ctl("reserve", mac(2).hex(":"), "10.0.0.140")
     for subject in (DEVICE, mac(2).hex(":")):
         assert said(server, subject)[1] == "Its DNS name is pi.lan."
@@ -110,7 +110,7 @@ def test_explain_gives_one_dns_name_of_a_device_with_an_ipv4_reservation_and_an_
     assert lan.client().boot()
     device = server.ask("latest-leases", family="6")["leases"][0]["mac"]
     server.ctl("reserve", device, "10.0.0.140")
-    server.dns_name = lambda address: f"at-{address}.lan"
+    server.api.dns_name = lambda address: f"at-{address}.lan"
     explained = server.json("explain", device)
     assert explained["dns"] == f"Its DNS name is {explained['dns_name']}."
 
@@ -124,7 +124,7 @@ def test_a_document_gets_one_warning_of_a_name_that_is_no_host_name(lan):
 def test_explain_gives_the_dns_name_of_a_client_that_has_only_ipv6(lan):
     server = lan.servers[0]
     assert lan.client().boot()
-    server.dns_name = lambda address: "pi.lan"
+    server.api.dns_name = lambda address: "pi.lan"
     duid = server.ask("latest-leases", family="6")["leases"][0]["duid"]
     assert "Its DNS name is pi.lan." in said(server, duid)
 

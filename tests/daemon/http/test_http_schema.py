@@ -95,12 +95,6 @@ class Daemon:
     def statistics(self) -> dict[str, int]:
         return self._node.statistics()
 
-    def dns_name(self, address: int) -> str | None:
-        return None
-
-    def why_no_dns_name(self, address: int) -> str | None:
-        return None
-
     def daemon_state(self) -> DaemonState:
         return DaemonState("server0", True, ("client0",), (), "sqlite", None, 40.0)
 
