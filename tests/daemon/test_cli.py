@@ -9,7 +9,7 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.daemon.cli import build_parser, default_store_path, parse
-from ddhcp.daemon.core_config import key_source, node_config
+from ddhcp.daemon.core_config import node_config, swarm_keys
 from ddhcp.daemon.main import main
 from ddhcp.settings import DEFAULT_PATH, Settings, dhcp, schema
 
@@ -188,4 +188,4 @@ def test_settings_in_force_are_printed_with_their_sources(tmp_path: Path, capsys
 def test_a_key_mode_without_a_key_is_refused() -> None:
     with pytest.raises(StartError, match=r"^--key-mode: .*--key-file"):
         parsed("--key-mode mixed")
-    assert key_source(parsed("")) is None
+    assert swarm_keys(parsed("")) is None

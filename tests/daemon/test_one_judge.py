@@ -16,6 +16,7 @@ from ddhcp.core import Node
 from ddhcp.daemon import config_check, main, start
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.links import interfaces
+from ddhcp.daemon.reload import prepare_reload
 from ddhcp.daemon.shared_config import document
 from ddhcp.daemon.shared_config.change_log import Origin
 from ddhcp.daemon.shared_config.manager import Runtime
@@ -49,8 +50,8 @@ class Started(Exception):
 
 @pytest.fixture(autouse=True, scope="module")
 def machine():
-    def make_parts(shared, config, store, hook, log, service, reloader, *others):
-        raise Started(shared, config, reloader)
+    def make_parts(shared, config, store, hook, log, invocation, *others):
+        raise Started(shared, config, invocation)
 
     with pytest.MonkeyPatch.context() as patch:
         for module in (interfaces, config_check, start):
@@ -76,7 +77,7 @@ class Server:
         try:
             main.main(["-F", str(self.path)])
         except Started as started:
-            self.manager, config, self.reloader = started.args
+            self.manager, config, self.invocation = started.args
             self.manager.start(Runtime(Node(config, random.Random(0)), run_inline, mock.Mock(), mock.Mock()))
             return True
         return False
@@ -87,7 +88,7 @@ class Server:
         self.write(text)
         is_valid = main.main(["--check-config", str(self.path)]) == 0
         try:
-            self.reloader.accept(self.reloader.prepare())
+            prepare_reload(self.invocation.settings, self.manager)
         except StartError:
             assert not is_valid
             self.path.write_text(before)
@@ -174,5 +175,5 @@ def test_a_reload_refuses_a_setting_with_which_the_next_start_would_fail(tmp_pat
 def test_a_reload_reports_the_warnings_that_are_new(tmp_path):
     server = Server(tmp_path)
     server.write("dhcp.lease-time = 12")
-    (warning,) = server.reloader.prepare().warnings
+    (warning,) = prepare_reload(server.invocation.settings, server.manager).warnings
     assert 'write "12h"' in warning

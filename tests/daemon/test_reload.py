@@ -15,27 +15,32 @@ from ddhcp.daemon.cli import parse
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.process.sd_notify import ServiceManager
-from ddhcp.daemon.reload import Change, Reloader, ReloadRunner, level_number
+from ddhcp.daemon.reload import Change, ReloadRunner, level_number, prepare_reload
 from ddhcp.daemon.runtime.background_task import BackgroundTasks
 from ddhcp.daemon.runtime.exception_guard import Callback
+from ddhcp.daemon.shared_config.manager import ConfigManager
+from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import dhcp, schema
 
 NETWORK = IPv4Network("10.0.0.0/16")
 TIMEOUT_S = 30
 
 
-def reloader(path: Path, *flags: str) -> Reloader:
-    invocation = parse(["-F", str(path), *flags])
-    return Reloader(
-        invocation.settings(), invocation.settings, make_config=lambda settings: node_config(settings, NETWORK),
-        make_handler=lambda settings: logging.NullHandler(),
-    )  # fmt: skip
+class Reloader:
+    """The configuration of a daemon that was started with a file and flags."""
+
+    def __init__(self, path: Path, *flags: str) -> None:
+        self._read = parse(["-F", str(path), *flags]).settings
+        self.shared = ConfigManager(self._read(), ConfigFile(None), lambda settings: node_config(settings, NETWORK))
+
+    def prepare(self) -> Change:
+        return prepare_reload(self._read, self.shared)
 
 
 def test_reloadable_settings_are_applied_and_the_rest_reported(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text('server-interface = "a"\nblock-bits = 4\n[dhcp]\nlease-time = 300\n')
-    service = reloader(path)
+    service = Reloader(path)
     path.write_text(
         'server-interface = "b"\nblock-bits = 5\n[dhcp]\nlease-time = 600\n[claiming]\nspare-leases = 7\n'
         '[options]\nrouters = ["10.0.0.1"]\n[log]\nlevel = "debug"\n[hook]\ncommand = "true"\n'
@@ -53,7 +58,7 @@ def test_reloadable_settings_are_applied_and_the_rest_reported(tmp_path: Path) -
     assert level_number(change.settings) == logging.DEBUG
     assert change.handler is None, "only the level changed"
     assert change.hook is not None
-    service.accept(change)
+    service.shared.finish_reload()
     again = service.prepare()
     assert again.applied == ()
     assert set(again.needs_restart) == {"server-interface", "block-bits"}, "reported until the restart"
@@ -62,7 +67,7 @@ def test_reloadable_settings_are_applied_and_the_rest_reported(tmp_path: Path) -
 def test_removed_settings_return_to_their_defaults(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[dhcp]\nlease-time = 600\n[[subnet]]\nnetwork = '10.0.5.0/24'\n")
-    service = reloader(path)
+    service = Reloader(path)
     path.write_text("")
     change = service.prepare()
     assert set(change.applied) == {"dhcp.lease-time", "subnet"}
@@ -73,7 +78,7 @@ def test_removed_settings_return_to_their_defaults(tmp_path: Path) -> None:
 def test_flags_override_the_file_after_a_reload(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[claiming]\nspare-leases = 1\n")
-    service = reloader(path, "-s", "9")
+    service = Reloader(path, "-s", "9")
     path.write_text("[claiming]\nspare-leases = 3\n")
     assert service.prepare().applied == ()
 
@@ -91,7 +96,7 @@ def test_flags_override_the_file_after_a_reload(tmp_path: Path) -> None:
 def test_a_broken_file_changes_nothing(text: str, tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[dhcp]\nlease-time = 600\n")
-    service = reloader(path)
+    service = Reloader(path)
     path.write_text(text)
     with pytest.raises(Exception, match=r"f\.toml|hook command"):
         service.prepare()
@@ -103,7 +108,7 @@ def test_a_broken_file_changes_nothing(text: str, tmp_path: Path) -> None:
 def test_a_file_that_is_gone_changes_nothing(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[dhcp]\nlease-time = 600\n")
-    service = reloader(path)
+    service = Reloader(path)
     path.unlink()
     with pytest.raises(Exception, match="No such file"):
         service.prepare()
@@ -112,7 +117,7 @@ def test_a_file_that_is_gone_changes_nothing(tmp_path: Path) -> None:
 def test_options_are_compared_by_encoded_value(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text('[options]\ndns-servers = ["10.0.0.1"]\n')
-    service = reloader(path)
+    service = Reloader(path)
     path.write_text('[options]\n6 = "10.0.0.1"  # the same\n')
     change = service.prepare()
     assert change.applied == ()
@@ -128,7 +133,6 @@ class Slow:
     def __init__(self, wanted: Reloader) -> None:
         self._wanted = wanted
         self.may_end = threading.Semaphore(0)
-        self.accept = wanted.accept
 
     def prepare(self) -> Change:
         assert self.may_end.acquire(timeout=TIMEOUT_S)
@@ -138,7 +142,8 @@ class Slow:
 def test_a_reload_does_not_block_the_event_loop(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[dhcp]\nlease-time = 300\n")
-    slow = Slow(reloader(path))
+    service = Reloader(path)
+    slow = Slow(service)
     applied: list[int] = []
     with selectors.DefaultSelector() as selector:
 
@@ -149,11 +154,13 @@ def test_a_reload_does_not_block_the_event_loop(tmp_path: Path) -> None:
         def watch(descriptor: int, callback: Callback) -> None:
             selector.register(descriptor, selectors.EVENT_READ, callback)
 
+        def apply(change: Change) -> None:
+            service.shared.finish_reload()
+            applied.append(change.config.lease_time_s)
+
         tasks = BackgroundTasks(watch, selector.unregister)  # type: ignore[arg-type]
-        reloads = ReloadRunner(
-            slow, EventLog(logging.NullHandler(), logging.INFO), ServiceManager({}),  # type: ignore[arg-type]
-            tasks.run, lambda change: applied.append(change.config.lease_time_s),
-        )  # fmt: skip
+        log = EventLog(logging.NullHandler(), logging.INFO)
+        reloads = ReloadRunner(slow.prepare, log, ServiceManager({}), tasks.run, apply)
         answers: list[object] = []
         path.write_text("[dhcp]\nlease-time = 600\n")
         reloads.start().then(answers.append)

@@ -1,22 +1,26 @@
 """Reload the configuration file, on SIGHUP or ``ddhcpctl reload``, and apply the settings that need no restart.
 
-``Reloader`` reads and validates the file in a thread, and yields a ``Change``. ``ReloadRunner`` then applies that
-change in the event loop. An invalid file changes nothing.
+``prepare_reload`` reads and validates the file in a thread, and returns a ``Change``. ``ReloadRunner`` then applies
+that change in the event loop. An invalid file changes nothing.
 """
 
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
 from ..core import NodeConfig
 from ..settings import Entries, Settings, schema
-from .core_config import hook_command
+from .core_config import hook_command, swarm_keys
 from .logs.event_log import EventLog
+from .logs.setup import make_handler
 from .process.sd_notify import ServiceManager
 from .runtime.deferred import Deferred
+from .shared_config.manager import ConfigManager
+lazy from .config_check import require_startable
+lazy from .config_review import abridged, reload_warnings
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
@@ -46,59 +50,52 @@ def level_number(settings: Settings) -> int:
     return logging.getLevelNamesMapping()[settings[schema.LOG_LEVEL].upper()]
 
 
-@dataclass(eq=False, repr=False)
-class Reloader:
-    """Computes the change between the active settings and those that ``read()`` returns.
+def log_handler(settings: Settings) -> logging.Handler:
+    """Open the configured destination of the log. Raises :class:`StartError`."""
+    file = settings[schema.LOG_FILE]
+    syslog = settings[schema.SYSLOG]
+    if not settings.is_given(schema.SYSLOG) and settings[schema.DAEMONIZE] and file is None:
+        syslog = True  # a daemon in the background has no console
+    try:
+        return make_handler(file=file, syslog=syslog, as_json=settings[schema.LOG_FORMAT] == "json")
+    except OSError as error:
+        raise StartError(f"cannot log to {file or 'syslog'}: {error.strerror or error}; use --log-file PATH") from None
 
-    ``make_config`` and ``make_handler`` build components from settings, or raise StartError.
-    ``require_startable`` raises StartError if a restart with the settings would fail. ``warnings()`` returns the
-    warnings that the last result of ``make_config`` has and the active configuration has not.
-    """
 
-    settings: Settings
-    read: Callable[[], Settings]
-    make_config: Callable[[Settings], NodeConfig]
-    make_handler: Callable[[Settings], logging.Handler]
-    require_startable: Callable[[Settings], None] = lambda settings: None
-    warnings: Callable[[], list[str]] = list
-
-    def prepare(self) -> Change:
-        """Read and validate the configuration without applying it. Raises StartError."""
-        old = self.settings
-        new = self.read()
-        applied = _changed_keys(old, new, reloadable=True)
-        applied_tables = _changed_tables(old, new)
-        needs_restart = _changed_keys(old, new, reloadable=False)
-        reloadable_keys = [setting.key for setting in schema.SETTINGS if setting.reloadable]
-        settings = old.with_values_from(new, reloadable_keys, applied_tables)
-        settings.file = new.file
-        settings.lines = new.lines
-        needs_new_handler = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
-        if needs_restart:  # otherwise an error would show only at the next start, perhaps after a power cut
-            self.require_startable(new)
-        return Change(
-            settings=settings,
-            config=self.make_config(settings),
-            hook=hook_command(settings),
-            handler=self.make_handler(settings) if needs_new_handler else None,
-            applied=(*applied, *applied_tables),
-            needs_restart=tuple(needs_restart),
-            warnings=self.warnings() if applied or applied_tables else [],
-        )
-
-    def accept(self, change: Change) -> None:
-        """Record that the configuration ``change`` has been applied."""
-        self.settings = change.settings
+def prepare_reload(read: Callable[[], Settings], shared: ConfigManager) -> Change:
+    """Validate the settings that ``read()`` returns, and compare them with the active ones. Raises StartError."""
+    old = shared.effective.local
+    new = read()
+    applied = _changed_keys(old, new, reloadable=True)
+    applied_tables = _changed_tables(old, new)
+    needs_restart = _changed_keys(old, new, reloadable=False)
+    reloadable_keys = [setting.key for setting in schema.SETTINGS if setting.reloadable]
+    settings = old.with_values_from(new, reloadable_keys, applied_tables)
+    settings.file = new.file
+    settings.lines = new.lines
+    needs_new_handler = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
+    if needs_restart:  # otherwise an error would show only at the next start, perhaps after a power cut
+        require_startable(new, shared.shared)
+    config = replace(shared.prepare_reload(settings), keys=swarm_keys(settings))
+    return Change(
+        settings=settings,
+        config=config,
+        hook=hook_command(settings),
+        handler=log_handler(settings) if needs_new_handler else None,
+        applied=(*applied, *applied_tables),
+        needs_restart=tuple(needs_restart),
+        warnings=abridged(reload_warnings(shared.effective, shared.reloaded)) if applied or applied_tables else [],
+    )
 
 
 @dataclass(eq=False, repr=False)
 class ReloadRunner:
     """Reloads the configuration in a thread, so that a large file does not delay clients.
 
-    ``background`` runs a function in a thread. ``apply`` is then called in the event loop.
+    ``background`` runs ``prepare`` in a thread. ``apply`` is then called in the event loop.
     """
 
-    reloader: Reloader | None
+    prepare: Callable[[], Change] | None  # None if there is nothing to reload
     log: EventLog
     service: ServiceManager
     background: Callable[[Callable[[], Change]], Deferred[Change]]
@@ -112,7 +109,7 @@ class ReloadRunner:
         An invalid configuration changes nothing and fails with ValueError. Raises ValueError without a configuration
         file.
         """
-        if self.reloader is None:
+        if self.prepare is None:
             raise ValueError("this daemon was started without a configuration file; restart it to change its options")
         if self._is_running:
             if dry_run:
@@ -121,7 +118,7 @@ class ReloadRunner:
             return self._next
         self.service.reloading()
         result: Deferred[replies.Reloaded] = Deferred()
-        prepared = self.background(self.reloader.prepare)
+        prepared = self.background(self.prepare)
         self._is_running = True
         prepared.then(partial(self._on_prepared, result, dry_run))
         return result
@@ -153,9 +150,7 @@ class ReloadRunner:
                 self.start().then(following.settle)
 
     def _put_in_force(self, change: Change) -> None:
-        assert self.reloader is not None
         self.apply(change)
-        self.reloader.accept(change)
         fields = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
         self.log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})
 

@@ -10,9 +10,10 @@ from ddhcp.console.errors import StartError
 from ddhcp.daemon.cli import parse
 from ddhcp.daemon.main import main
 from ddhcp.daemon.process.swarm_keys import MAX_KEYS, load_keys
+from ddhcp.daemon.reload import prepare_reload
 from ddhcp.daemon.shared_config.manager import ConfigManager
 from ddhcp.daemon.shared_config.storage import ConfigFile
-from ddhcp.daemon.start import _config, _reloader
+from ddhcp.daemon.start import _config
 from ddhcp.swarm import Key, KeyRing
 
 NETWORK = IPv4Network("10.0.0.0/16")
@@ -91,15 +92,13 @@ def test_a_reload_rereads_and_validates_the_keys(tmp_path: Path) -> None:
     invocation = parse(["--key-file", str(path)])
     settings = invocation.settings()
     shared = ConfigManager(settings, ConfigFile(None), lambda new: _config(new, NETWORK, None))
-    reloader = _reloader(invocation, settings, shared)
-    assert reloader is not None
     key_file(path, "another key, sixteen bytes or more")
-    keys = reloader.prepare().config.keys
+    keys = prepare_reload(invocation.settings, shared).config.keys
     assert keys is not None
     assert keys.signing == Key.derive(b"another key, sixteen bytes or more")
     path.chmod(0o644)
     with pytest.raises(StartError, match="chmod 600"):
-        reloader.prepare()
+        prepare_reload(invocation.settings, shared)
 
 
 def test_a_key_that_cannot_be_read_stops_the_start(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
