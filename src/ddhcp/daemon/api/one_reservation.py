@@ -15,7 +15,7 @@ from ...settings import dhcp
 from ..shared_config import dual_stack, edits
 from ..shared_config.entries import RESERVATION
 from ..shared_config.host_index import HostIndex, whole
-from ..shared_config.records import IPV6, Changes, Values
+from ..shared_config.records import IPV6, Changes
 from .arguments import RequestError
 
 type Fields = Mapping[str, Any]
@@ -35,7 +35,7 @@ def merged(node: Node, index: HostIndex, changes: Changes) -> Changes:
             raise RequestError("the device has several reservations; edit those", "conflict", key=key, field="mac")
         # The validation refuses a second address in one subnet. An import may bring addresses for several.
         if new and new[0] not in result and _addresses_agree(fields, whole(new[0], stored)):
-            joined = edits.joined(_text(new[0], stored), _text(key, changes))
+            joined = edits.joined(dual_stack.whole_text(new[0], stored), dual_stack.whole_text(key, changes))
             result |= dual_stack.split({key: None, new[0]: joined})
     return result
 
@@ -90,9 +90,3 @@ def _places(node: Node, fields: Fields) -> dict[int, object]:
 
 def _addresses_agree(one: Fields, other: Fields) -> bool:
     return all(one[name] == other[name] for name in one.keys() & other.keys() & set(_ADDRESSES))
-
-
-def _text(key: str, values: Changes | Values) -> str:
-    """Return an entry as JSON, with both of its families."""
-    parts = {part: value for part in (key, IPV6 + key) if (value := values.get(part))}
-    return dual_stack.join_text(parts)[key]
