@@ -33,26 +33,28 @@ def main(jobs: str, netns_jobs: str, *arguments: str) -> int:
 
 
 def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
+    """The tests in namespaces mostly wait, so they run beside the others. Their output comes last."""
     if prerequisites.lack(prerequisites.NAMESPACES):
-        return _pytest(jobs, "not slow", *arguments)
-    first = _pytest(jobs, "not slow and not netns", *arguments)
-    if first not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED):
-        return first
-    # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
-    if not kernel.has_capabilities():
-        os.environ["LOGNAME"] = getpass.getuser()  # pytest names its temporary folder after the user
-        kernel.become_root_in_user_namespace()
-    # Importing schemathesis takes each worker longer than most of these tests.
-    second = _pytest(netns_jobs, "not slow and netns", "-p", "no:schemathesis", *arguments)
-    return max({first, second} - {pytest.ExitCode.NO_TESTS_COLLECTED}, default=first)
+        return subprocess.call(_pytest(jobs, "not slow", *arguments))
+    with subprocess.Popen(_pytest(jobs, "not slow and not netns", *arguments)) as first:
+        # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
+        if not kernel.has_capabilities():
+            os.environ["LOGNAME"] = getpass.getuser()  # pytest names its temporary folder after the user
+            kernel.become_root_in_user_namespace()
+        # Importing schemathesis takes each worker longer than most of these tests.
+        command = _pytest(netns_jobs, "not slow and netns", "-p", "no:schemathesis", *arguments)
+        second = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    print(second.stdout.decode(errors="replace"), end="")
+    statuses = {first.returncode, second.returncode} - {pytest.ExitCode.NO_TESTS_COLLECTED}
+    return max(statuses, key=abs, default=first.returncode)  # a signal gives a negative status
 
 
-def _pytest(jobs: str, marks: str, *arguments: str) -> int:
+def _pytest(jobs: str, marks: str, *arguments: str) -> list[str]:
     command = [sys.executable, "-m", "pytest", "-rfE", "--dist", "worksteal", "-n", jobs, "-m", marks]
     is_full_run = prerequisites.are_all_required() and levels.has_repetitions()
     if not is_full_run:
         command.append("--hypothesis-profile=quick")
-    return subprocess.call([*command, *arguments])
+    return [*command, *arguments]
 
 
 if __name__ == "__main__":
