@@ -109,6 +109,7 @@ def test_stale_replication_is_dropped_and_retransmitted() -> None:
     assert POOL.index_of(offer.yiaddr) == own_block(swarm, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("waited_s", "silent_s", "is_unreachable"),
     [(0.0, 70, True), (5.0, 70, False), (5.0, 1100, True)],

@@ -121,6 +121,7 @@ def test_a_survivor_serves_relayed_subnets_that_had_no_client_yet(dead: int) -> 
     assert all(lease(swarm, 1 - dead, client, subnet) for client, subnet in enumerate(TINY))
 
 
+@pytest.mark.slow
 def test_a_subnet_configured_on_one_node_is_served_without_the_peer() -> None:
     swarm = servers(2, config(LAB))
     swarm.feed(0, e.Reconfigure(config(LAB, *TINY)))

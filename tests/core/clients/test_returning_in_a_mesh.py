@@ -93,6 +93,7 @@ def test_room_is_judged_by_the_range_and_not_by_the_prefix():
     assert mesh.blocks()[0] <= 4
 
 
+@pytest.mark.slow
 def test_a_first_node_leaves_most_of_the_pool_to_later_ones():
     mesh = Mesh(1, prefix_len=24, block_size=32)
     for visitor in range(260):

@@ -181,6 +181,7 @@ def test_a_reservation_that_is_removed_while_all_servers_run_is_free_at_once(ser
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
 
 
+@pytest.mark.slow
 def test_a_reservation_that_the_lost_server_never_knew_is_free_once_it_is_removed():
     lan = after_a_crash(0)
     perform(lan, 0, "retire wait")
@@ -189,6 +190,7 @@ def test_a_reservation_that_the_lost_server_never_knew_is_free_once_it_is_remove
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
 
 
+@pytest.mark.slow
 def test_a_server_with_a_new_disk_shows_its_wait_for_the_unclaimed_blocks():
     lan = lan_with_leases()
     lan.restart_with_new_disk(0)

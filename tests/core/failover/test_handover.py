@@ -78,6 +78,7 @@ def test_many_blocks_are_handed_over_and_spread(loss: float) -> None:
     assert not any(a.message.message_type == c.NAK for a in swarm.answers)
 
 
+@pytest.mark.slow
 def test_blocks_go_to_another_peer_if_the_first_is_silent() -> None:
     swarm, held = with_leases(3, 100)
     swarm.stopped.add(2)

@@ -107,6 +107,7 @@ def test_the_timer_of_a_subnet_frees_no_longer_lease_that_was_granted_alone(surv
     assert_no_duplicate(lan)
 
 
+@pytest.mark.slow
 def test_merging_a_subnet_into_one_with_short_leases_does_not_shorten_the_hold(monkeypatch):
     monkeypatch.setattr("support.virtual_lan.FIRST_SERVER", 0x0A000102)
     ranges = (AddressRange(0x0A000181, 0x0A0001FE),)
@@ -233,6 +234,7 @@ def test_a_class_lengthens_no_lease_in_the_seconds_before_a_cut_is_noticed():
     assert lan.renew(clients + clients, at=1) == {LEAD_S}
 
 
+@pytest.mark.slow
 def test_a_host_gets_its_own_long_lease_time_only_with_a_replica():
     lan = pair(lease_time_s=900)
     profile = Profile(lease_time_s=20000)
@@ -383,6 +385,7 @@ def test_the_advice_to_end_the_waits_names_every_lost_server():
     assert "missing from these stores: attic, cellar" in takeover_text(lan, NEW)
 
 
+@pytest.mark.slow
 def test_the_advice_to_end_the_waits_counts_the_former_store_of_a_server_that_is_lost_again():
     lan = after_service_alone(0)
     reinstall(lan, 1)

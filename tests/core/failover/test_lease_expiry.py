@@ -116,6 +116,7 @@ def test_an_agreement_does_not_outlast_the_server_that_leased_the_address_again(
     assert 0 not in lan.renew([client], at=agreed)
 
 
+@pytest.mark.slow
 def test_a_restart_does_not_prolong_a_lease_that_was_cut_to_the_lead_time():
     lan = VirtualLan()
     term_s = lan.granted[lan.arrive(1, at=0)[0]]

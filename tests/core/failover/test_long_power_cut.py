@@ -72,6 +72,7 @@ def test_a_partner_that_has_booted_too_is_asked_first():
     assert lan.kinds(c.DISCOVER, clients[0], wait_s=1) == set()
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("doubt", [None, "demoted", "lost store", "takeover", "fenced", "unsynchronised", "free"])
 def test_any_doubt_beyond_the_absence_keeps_the_wait(doubt):
     lan, clients = in_a_power_cut()
@@ -95,6 +96,7 @@ def test_any_doubt_beyond_the_absence_keeps_the_wait(doubt):
     assert parts.authority.may_resume_alone(lease, lan.now) == (doubt is None)
 
 
+@pytest.mark.slow
 def test_a_server_whose_partner_runs_without_it_gives_no_ended_lease_back():
     lan = WatchedLan(lease_time_s=LEASE_S, heartbeat_s=5)
     clients = lan.arrive(4)
@@ -123,6 +125,7 @@ def test_behind_a_relay_the_address_is_pinged():
     assert [lan.join(client, giaddr=relay) for client in had] == [had[1], 0]
 
 
+@pytest.mark.slow
 def test_a_device_that_had_left_before_the_power_cut_waits_like_a_new_one():
     """Its address is free, and may be the partner's to lease."""
     lan = WatchedLan(lease_time_s=LEASE_S, heartbeat_s=5)

@@ -97,6 +97,7 @@ def test_a_device_that_missed_the_ack_of_its_shorter_lease_keeps_the_long_one(at
     assert len(set(lan.held.values())) == SIZE
 
 
+@pytest.mark.slow
 def test_a_lease_is_listed_at_its_former_length_until_the_second_shorter_renewal():
     lan = pair(WEEK_S)
     devices = lan.arrive(SIZE)
@@ -143,6 +144,7 @@ def test_a_long_renewal_that_a_crash_has_kept_from_the_partner_is_sent_before_it
     assert min(lan.nodes[0].lease_at(address).expires_at for address in lan.held.values()) > lan.now + 3900
 
 
+@pytest.mark.slow
 def test_a_crash_does_not_count_as_a_renewal_for_a_lease_time_that_was_lowered():
     lan = pair(4000)
     lan.arrive(4)
@@ -332,6 +334,7 @@ def reused_after_losing(mesh, *lost):
     return len(former.intersection(mesh.held().values()))
 
 
+@pytest.mark.slow
 def test_a_mesh_forgets_an_undone_lease_time_too():
     config = replace(MESH, pool=Pool(0x0A000000, 27, 4), lease_time_s=60)
     mesh = VirtualMesh(3, config)
@@ -349,6 +352,7 @@ def test_a_mesh_forgets_an_undone_lease_time_too():
     assert len(mesh.held()) == 22
 
 
+@pytest.mark.slow
 def test_a_mesh_reuses_a_dead_nodes_addresses_after_an_undone_lease_time():
     mesh = lived_in(lease_s=60, prefix_len=27)
     reload(mesh, lease_time_s=YEAR_S)
@@ -367,6 +371,7 @@ def test_a_mesh_forgets_long_leases_whose_devices_have_renewed_the_short_ones(ed
     assert reused_after_losing(mesh, *lost) == MESH_DEVICES
 
 
+@pytest.mark.slow
 def test_a_mesh_keeps_the_long_leases_of_devices_that_may_have_missed_the_ack():
     mesh = lived_in(lease_s=WEEK_S, prefix_len=27)
     reload(mesh, lease_time_s=60)
@@ -402,6 +407,7 @@ def test_a_known_long_lease_does_not_withhold_the_unused_blocks_of_a_dead_mesh_n
     assert served_after_peer_down(WEEK_S, pause_s=30) == 52
 
 
+@pytest.mark.slow
 def test_peer_down_in_a_mesh_does_not_wait_for_long_leases_that_have_expired():
     assert served_after_peer_down(2000, pause_s=2200, peer_down_after_s=NEVER) == 52
 

@@ -321,6 +321,7 @@ def test_a_node_with_another_block_size_names_the_true_end_of_its_listening() ->
     assert mesh.now == pytest.approx(ends_at, abs=1)
 
 
+@pytest.mark.slow
 def test_a_node_that_claims_the_whole_pool_with_another_block_size_stops_nobody() -> None:
     mesh = settled(2, [0, 1], SMALL)
     mesh.cut = lambda sender, receiver: receiver == 2

@@ -38,6 +38,7 @@ def check_first_leased_at(mesh, address, instant):
     assert address in mesh.held().values()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_a_class_with_longer_leases_does_not_lengthen_the_timer_that_is_shown(nodes):
     mesh = lived_in(nodes)
@@ -56,6 +57,7 @@ def test_the_status_says_whose_timer_it_shows(nodes):
     assert dead["at_end"].startswith("This server")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "lost_s"), [(restart_cleanly, 10), (restart, MAX_SILENCE_STEP_S + MESH_CHECK_S)])
 def test_a_restart_does_not_begin_the_timer_anew(how, lost_s):
     mesh = lived_in(2, HOUR_S)

@@ -102,6 +102,7 @@ def test_a_raise_applies_at_once_while_the_replicas_answer(what, nodes):
     assert renew(mesh) == {WEEK_S}
 
 
+@pytest.mark.slow
 def test_a_raise_applies_once_a_dead_replica_is_down():
     mesh = lived_in()
     mesh.stopped.add(1)

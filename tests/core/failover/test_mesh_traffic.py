@@ -184,6 +184,7 @@ def test_a_count_that_exceeds_the_byte_of_a_claim_is_reported() -> None:
     assert {used(mesh, node) for node in range(LARGE)} == {255}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [5, LARGE])
 def test_no_node_counts_the_leases_that_only_a_crash_has_prolonged(nodes: int) -> None:
     mesh = VirtualMesh(nodes, replace(RECIPE, lease_time_s=300))

@@ -48,6 +48,7 @@ def of_partner(lan):
     return next(x for x in range(FIRST, LAST + 1) if lan.nodes[0].inspect.allocator(x))
 
 
+@pytest.mark.first_case_quick
 @shared_or_local
 @pytest.mark.parametrize("in_two_steps", [False, True])
 def test_in_a_split_a_reserved_address_goes_to_no_other_host(is_shared, in_two_steps):
@@ -119,6 +120,7 @@ def test_the_new_host_waits_for_a_partner_whose_failure_is_not_noticed_yet():
     assert gets(lan, NAS, at=0) != FIXED
 
 
+@pytest.mark.first_case_quick
 @shared_or_local
 @pytest.mark.parametrize("is_told", [True, False])
 @pytest.mark.parametrize("restarts", [False, True])

@@ -589,6 +589,7 @@ def test_a_server_that_was_unplugged_for_weeks_still_looks_for_its_partner():
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 def test_a_stopped_server_that_returns_alone_refuses_no_lease_of_its_partner():
     lan = VirtualLan(pool=POOL, lease_time_s=300, peer_down_after_s=NEVER, heartbeat_s=15)
     former = {lan.held[client] for client in lan.arrive(SIZE)}
@@ -617,6 +618,7 @@ def test_a_restart_does_not_revive_an_expired_lease():
     assert lan.storing(lan.held[client]) == []
 
 
+@pytest.mark.slow
 def test_crashes_in_turn_prolong_a_lease_by_one_slack_at_most():
     lan = VirtualLan(pool=POOL, lease_time_s=3600)
     (client,) = lan.arrive(1, at=0)

@@ -225,6 +225,7 @@ def test_a_client_with_a_lease_from_each_side_of_a_partition_is_offered_the_one_
     assert [lan.exchange(c.DISCOVER, 1, at, options=[(50, address)]).yiaddr for address in held] == held
 
 
+@pytest.mark.slow
 def test_a_release_in_doubt_frees_nothing_once_the_partner_has_stopped():
     lan, client = released_beyond_a_cut()
     assert lan.reboot([client], at=1) == {LEASE_S}

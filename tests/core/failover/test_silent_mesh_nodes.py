@@ -71,6 +71,7 @@ def test_both_sides_of_a_long_split_fill_up_without_a_duplicate(nodes, island, r
     assert SIZE // 2 < len(set(mesh.held().values())) == len(mesh.held())
 
 
+@pytest.mark.slow
 def test_nodes_that_restart_in_a_split_keep_their_own_shares():
     def served(*rebooted):
         mesh = VirtualMesh(5, replace(CONFIG, pool=Pool(0x0A000000, 26, 4)))
@@ -148,6 +149,7 @@ def test_a_long_claim_of_a_spare_block_ends_with_the_lease_time_once_its_owner_i
     assert (mesh.nodes[0]._components.table.get(index).claim_expires_at < mesh.now + 2 * LEASE_S) == is_down
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("days", "is_whole"), [(6.9, False), (8.5, True)])
 def test_a_dead_nodes_addresses_return_after_a_week(days, is_whole):
     mesh, _ = with_resident(2, SLOW)
@@ -285,6 +287,7 @@ def test_a_head_that_is_alone_ends_no_lease_that_its_witnesses_know():
     assert mesh.held()[roamer.number] == address
 
 
+@pytest.mark.slow
 def test_a_head_that_is_alone_reuses_what_it_has_leased_since():
     mesh, device = with_resident(5)
     outsiders = [node for node in range(5) if node not in mesh.storing(device.address)]

@@ -59,6 +59,7 @@ def are_served_at(lan, devices, at):
 # --- no duplicate -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_partners_do_not_declare_each_other_down():
     lan = site()
     lan.arrive(4)
@@ -97,6 +98,7 @@ def test_a_server_that_is_back_in_a_split_gives_no_stranger_a_lease_that_has_end
     assert lan.renew([STRANGER], at=1) == {0}
 
 
+@pytest.mark.first_case_quick
 @either
 @pytest.mark.parametrize("address", [0x0A000084, 0x0A0000A3])  # in a block that is stored, and in one that is not
 @pytest.mark.parametrize(("is_noticed", "restarts"), [(False, False), (True, True)])
@@ -136,6 +138,7 @@ def test_a_partner_that_is_last_heard_just_after_an_edit_may_have_missed_it(a, b
     assert address not in {lan.held[each] for each in lan.arrive(40, at=a)}
 
 
+@pytest.mark.first_case_quick
 @either
 @pytest.mark.parametrize("last", ["104", "11c"])
 @pytest.mark.parametrize(("is_noticed", "restarts"), [(False, False), (True, True)])
@@ -207,6 +210,7 @@ def step_the_clock(lan):
     lan.run_for(20)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("mishap", [lambda lan: None, crash, restart, step_the_clock])
 def test_a_survivor_reuses_its_addresses(mishap):
     lan = site()
@@ -296,6 +300,7 @@ def test_a_restart_keeps_nothing_in_a_range_that_is_half_empty():
     assert kept(lan) == {0}
 
 
+@pytest.mark.slow
 def test_kept_addresses_alone_do_not_count_as_a_full_range():
     lan = site(pool=Pool(0x0A000080, 26, 8), heartbeat_s=HOUR_S, lead_time_s=HOUR_S)
     daily = regulars(lan, 32)
@@ -307,6 +312,7 @@ def test_kept_addresses_alone_do_not_count_as_a_full_range():
         assert kept(lan) == {32 if day < 3 else 0}
 
 
+@pytest.mark.slow
 def test_visitors_leave_their_addresses_to_the_survivor():
     lan = site()
     lan.keep_renewing(lan.arrive(20), 5 * HOUR_S)
@@ -315,6 +321,7 @@ def test_visitors_leave_their_addresses_to_the_survivor():
     assert len(lan.arrive(SIZE, at=0)) + len(lan.arrive(SIZE, at=1)) == SIZE
 
 
+@pytest.mark.slow
 def test_an_absent_regular_is_shown_and_counted_as_expired_until_its_binding_ends():
     lan = site(heartbeat_s=HOUR_S, lead_time_s=HOUR_S)
     address = lan.held[regulars(lan, 16)[0]]
@@ -341,6 +348,7 @@ def test_partners_that_store_different_blocks_keep_no_new_device_waiting_either(
     assert len(lan.arrive(SIZE)) == SIZE
 
 
+@pytest.mark.slow
 @either
 def test_a_clean_stop_hands_the_kept_addresses_over(a, b):
     lan = site()
@@ -374,6 +382,7 @@ def test_routine_restarts_cost_regulars_nothing(servers, order):
     assert are_served_at(lan, devices, order[0])
 
 
+@pytest.mark.slow
 def test_an_address_that_was_reused_during_a_stop_is_not_kept_again():
     lan = site()
     regulars(lan, 22)
@@ -386,6 +395,7 @@ def test_an_address_that_was_reused_during_a_stop_is_not_kept_again():
     assert {lan.nodes[1].inspect.is_kept(lan.held[guest]) for guest in guests} == {False}
 
 
+@pytest.mark.slow
 def test_a_kept_address_that_the_partner_has_not_stored_again_is_leased_for_the_lead_time():
     lan = site()
     (device, *_) = regulars(lan, 22)
@@ -397,6 +407,7 @@ def test_a_kept_address_that_the_partner_has_not_stored_again_is_leased_for_the_
     assert lan.boot(device, at=0) == LEAD_S
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("restarts", "wait_s"), [(False, LEAD_S), (True, HOUR_S)])
 def test_the_wait_that_is_named_for_kept_addresses_is_the_real_one(restarts, wait_s):
     lan = site()
@@ -415,6 +426,7 @@ def test_the_wait_that_is_named_for_kept_addresses_is_the_real_one(restarts, wai
     assert kept(lan) == {0}
 
 
+@pytest.mark.slow
 def test_a_reservation_takes_an_absent_regulars_address_at_once():
     lan = site()
     address = lan.held[regulars(lan, 16)[0]]

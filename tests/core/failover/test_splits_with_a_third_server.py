@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from ddhcp.core import Pool
 from ddhcp.core.policy import Policy
 from ddhcp.sim.topology import Segment
@@ -54,6 +56,7 @@ def test_a_survivor_reuses_its_addresses_once_the_third_server_is_down_too():
     assert len(lan.arrive(SIZE, at=0)) == served > 0
 
 
+@pytest.mark.slow
 def test_a_third_server_does_not_declare_a_partner_down_for_the_other():
     lan = Site()
     roamers = lan.arrive(4, at=0)

@@ -174,6 +174,7 @@ def test_a_partner_that_hears_no_client_either_does_not_silence_the_server_that_
     assert len(lan.arrive(RANGE_SIZE, at=0)) == RANGE_SIZE - len(clients)
 
 
+@pytest.mark.slow
 def test_an_infinite_reservation_prolongs_no_wait():
     lan = FaultyLan(policy=ENDLESS)
     lan.arrive(20)
@@ -242,6 +243,7 @@ def test_a_retired_server_that_returns_unheard_leaves_new_clients_alone():
     assert len(lan.arrive(5, at=0)) == 5
 
 
+@pytest.mark.slow
 def test_the_replacement_of_a_retired_server_gets_no_more_beacons():
     lan = with_a_retired_partner()
     lan.start_empty(1)

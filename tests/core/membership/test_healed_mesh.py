@@ -8,6 +8,7 @@ from support.api_host import Host
 from support.virtual_mesh import MESH, VirtualMesh
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_soon_after_a_heal_each_lease_counts_once(seed):
     mesh = VirtualMesh(5, replace(MESH, lease_time_s=3600), seed=seed)

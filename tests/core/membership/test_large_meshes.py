@@ -47,6 +47,7 @@ def test_idle_nodes_with_a_key_send_no_unicast_for_nine_hours():
     assert [packet for packet in mesh.take_packets() if packet.receiver is not None] == []
 
 
+@pytest.mark.slow
 def test_with_leases_of_30_minutes_no_running_replica_is_probed():
     mesh = VirtualMesh(3, replace(MESH, lease_time_s=1800, spare_leases=0))
     mesh.arrive(0, 1, 2, gap_s=10)
@@ -96,6 +97,7 @@ def reported_mesh(peers, **changes):
     return mesh, at
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lease_s", "gap_s"), [(7200, (FEW_PEERS + 1) * QUIET_GAP_S), (180, 60)])
 def test_in_a_filling_pool_a_large_mesh_gathers_the_changes_of_a_count_for_a_short_time(lease_s, gap_s):
     mesh, first_at = reported_mesh(FEW_PEERS + 1, pool=TIGHT, lease_time_s=lease_s)
@@ -103,6 +105,7 @@ def test_in_a_filling_pool_a_large_mesh_gathers_the_changes_of_a_count_for_a_sho
     assert next_report_at(mesh) - first_at == pytest.approx(gap_s, abs=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("peers", "guests"), [(FEW_PEERS, 1), (FEW_PEERS + 1, 5)], ids=["small mesh", "a rush"])
 def test_some_changes_of_a_count_are_not_gathered(peers, guests):
     mesh, _ = reported_mesh(peers, lease_time_s=1800)
@@ -115,6 +118,7 @@ def used(mesh, node):
     return mesh.nodes[node]._components.usage.count(0, mesh.now)[1]
 
 
+@pytest.mark.slow
 def test_in_a_roomy_pool_a_changed_count_waits_for_the_hourly_report_or_for_a_list_of_leases():
     mesh, _ = reported_mesh(FEW_PEERS + 1, lease_time_s=7200, replicas=0)
     clusters = [Host(mesh, node).api.cluster for node in range(len(mesh.nodes))]

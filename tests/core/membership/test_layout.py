@@ -126,6 +126,7 @@ def test_a_second_server_with_a_partners_address_on_the_lan_makes_no_mesh():
     assert partners(lan)[0] == {1, 2}
 
 
+@pytest.mark.slow
 def test_two_mesh_nodes_on_one_client_network_serve_through_a_death():
     lan = AilingLan(2, is_mesh_node=True, lease_time_s=300)
     assert max(device.waited_s for device in lan.come(20, gap_s=3, then_s=30)) < 20
@@ -166,6 +167,7 @@ def test_a_spare_that_joins_after_a_death_serves_the_dead_nodes_devices(seed):
     assert answers == [(c.OFFER, discovering.address), (c.ACK, renewing.address)]
 
 
+@pytest.mark.slow
 def test_a_copy_with_its_originals_address_leases_nothing_until_it_has_its_own():
     mesh = Mesh((1, 1), DECLARED)
     mesh.arrive(1, gap_s=5)

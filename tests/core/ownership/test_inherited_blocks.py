@@ -267,6 +267,7 @@ def test_a_peer_that_never_sent_a_hello_is_not_rolled_back():
     assert the_peer(swarm).last_sign_at == swarm.now
 
 
+@pytest.mark.slow
 def test_a_partner_is_never_taken_for_a_classic_node():
     lan = VirtualLan(2, pool=POOL)
     lan.stop(1)

@@ -67,6 +67,7 @@ def suspects_on_disk(mesh, node=0):
 # --- a restart --------------------------------------------------------------------------------------
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("is_clean", [False, True])
 @pytest.mark.parametrize("is_block_known", [False, True], ids=["claimed in the split", "claimed before"])
 def test_after_a_restart_an_island_gives_guests_no_address_beside_a_roamer(is_block_known, is_clean):
@@ -189,6 +190,7 @@ def test_a_hamlet_that_misses_nobody_spares_a_roamers_block_through_the_night():
     assert blocks_of(mesh.arrive(*[0, 1] * 8, gap_s=8)).isdisjoint(blocks_of([roamer]))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("reboots", [(0,), (1, 0), (0, 1, 0)], ids=str)
 def test_a_suspect_outlasts_the_diskless_reboots_of_one_member_after_the_other(reboots):
     mesh, roamer = hamlet_with_roamer()
@@ -207,6 +209,7 @@ def test_a_takeover_does_not_replace_the_unknown_suspect_by_the_former_owner():
     assert blocks_of(mesh.arrive(*[0, 1] * 8, gap_s=8)).isdisjoint(blocks_of([roamer]))
 
 
+@pytest.mark.slow
 def test_a_copy_of_a_suspicion_ends_with_the_original():
     mesh, roamer = hamlet_with_roamer(HOURLY)
     leave(mesh, [roamer])
@@ -317,6 +320,7 @@ def test_the_devices_of_a_replaced_central_server_have_their_addresses_after_a_n
     assert mesh.held() == had
 
 
+@pytest.mark.slow
 def test_suspected_blocks_count_towards_the_limit_of_absent_devices():
     mesh = VirtualMesh(1, replace(CONFIG, pool=Pool(POOL.prefix, 18, 4)))
     mesh.live(30)
@@ -336,6 +340,7 @@ def test_suspected_blocks_count_towards_the_limit_of_absent_devices():
 # --- the end ----------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_in_a_mesh_that_misses_nobody_an_unknown_suspect_ends_even_across_a_restart():
     mesh = VirtualMesh(2, HOURLY)
     address = unclaimed_address(mesh)

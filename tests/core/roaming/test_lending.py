@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Limits, Policy, Reservation
@@ -88,6 +90,7 @@ def test_an_exhausted_peer_gets_few_borrow_requests():
     assert asked < 20 * 2 + 10, "client lookups and a few borrow requests"
 
 
+@pytest.mark.slow
 def test_nothing_is_lent_while_blocks_can_be_claimed():
     swarm = swarm_with_exhausted_node(config=replace(CONFIG, pool=Pool(0x0A000000, 24, 8)))
     for client in range(50, 70):

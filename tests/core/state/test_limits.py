@@ -1,5 +1,6 @@
 """Token bucket rate limits and the per-client decision history."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -91,6 +92,7 @@ def test_a_repeated_decision_is_counted_in_one_entry() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_default_limits_pass_a_boot_storm_and_stop_a_flood() -> None:
     """W11: 10,000 devices with three DISCOVERs each pass; 100,000 spoofed ones in a second do not."""
     limits = Limits()

@@ -61,6 +61,7 @@ class Village:
         return sorted(number for title in titles for number in self.hosts if f" n{number}:" in title)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_lease", [False, True])
 def test_a_few_nodes_report_a_death_and_its_end_however_many_have_copies(tmp_path, monkeypatch, has_lease):
     village = Village(tmp_path, monkeypatch)
@@ -91,6 +92,7 @@ def test_nodes_that_die_together_are_all_reported(tmp_path, monkeypatch):
     assert sorted(each.subject for each in alerts) == ["n2", "n3", "n4"]
 
 
+@pytest.mark.slow
 def test_a_node_that_stays_off_after_a_power_cut_is_reported(tmp_path, monkeypatch):
     village = Village(tmp_path, monkeypatch)
     village.wait(100)
@@ -128,6 +130,7 @@ def silence_after_announcement(village, number):
     mesh.split(number)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lease_s", [1800, 3600])
 def test_a_node_without_copies_reports_a_death_in_minutes_whatever_the_lease_time(tmp_path, monkeypatch, lease_s):
     village = Village(tmp_path, monkeypatch, senders=[0], lease_time_s=lease_s)
@@ -150,6 +153,7 @@ def test_a_node_that_answers_after_a_lost_announcement_is_not_reported(tmp_path,
     assert village.wait(1200, step_s=20) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lease_s", "callers"), [(1800, set()), (3600, {0, 1, 6})])
 def test_only_its_reporters_ask_a_node_that_announces_rarely(tmp_path, monkeypatch, lease_s, callers):
     village = Village(tmp_path, monkeypatch, senders=set(range(NODES)) - {DEAD}, lease_time_s=lease_s)
@@ -166,6 +170,7 @@ def test_a_server_tells_its_peers_whether_it_has_urls():
     assert [node_config(parse(text, "mesh.toml"), network).sends_alerts for text in files] == [False, True]
 
 
+@pytest.mark.slow
 def test_a_missing_partner_is_never_left_to_other_nodes(tmp_path, monkeypatch):
     village = Village(tmp_path, monkeypatch, senders=[0, 1, 2, 6])
     village.mesh.arrive(DEAD, gap_s=5)

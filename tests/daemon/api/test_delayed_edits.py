@@ -244,6 +244,7 @@ def test_a_moved_range_is_usable_at_the_printed_time(site, outage):
     assert len(site.arrive(40)) == 40
 
 
+@pytest.mark.slow
 def test_an_edit_warns_of_a_partner_whose_failure_is_not_detected_yet(site):
     site.stopped.add(1)
     answer = site.attic.ask("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.28-10.0.0.199"])
@@ -273,6 +274,7 @@ def test_a_raised_lease_time_applies_after_the_advised_command(site, outage):
     assert site.renew(clients) == {86400}
 
 
+@pytest.mark.slow
 def test_opening_the_only_subnet_raises_no_time(site):
     subnet = 'dhcp.lease-time = "2h"\n[[subnet]]\nnetwork = "10.0.0.0/24"\n'
     site.attic.ask("config-apply", toml=f"{subnet}reservations-only = true", prune=True)
@@ -325,6 +327,7 @@ def test_without_a_command_the_timer_ends_the_delay(site):
     assert site.gets(host) == address
 
 
+@pytest.mark.slow
 def test_a_delegated_length_is_not_changed_behind_a_missing_partner(site):
     site.suffer("dead")
     site.attic.ask("config-apply", toml=SITE.replace("1000::/48", "2000::/48").replace("56", "60"), dry_run=True)
@@ -334,6 +337,7 @@ def test_a_delegated_length_is_not_changed_behind_a_missing_partner(site):
     assert site.attic.ask("config-apply", toml=SITE.replace("56", "60"))["counts"]["changed"] == 1
 
 
+@pytest.mark.slow
 def test_a_partner_that_runs_is_not_to_be_declared_down(site):
     address = site.unplug(*site.arrive(1))
     site.partition(splits_lan=False)
@@ -382,6 +386,7 @@ def test_a_former_host_is_listed_without_an_identifier(site):
     assert "of its client" in site.attic.ctl("release", addresses[1])
 
 
+@pytest.mark.slow
 def test_a_device_may_be_called_former_host(site):
     site.reserve(OLD, INSIDE, name="former-host")
     site.run_for(10)

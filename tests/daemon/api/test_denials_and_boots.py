@@ -85,6 +85,7 @@ ONLY_CAMERAS = """class = [
 ]"""
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("toml", "is_denied"),
     [
@@ -114,6 +115,7 @@ def test_without_its_request_a_lease_is_denied_only_whatever_it_sends(lan, monke
     assert shown_as_denied(lan, address) == {is_denied}
 
 
+@pytest.mark.slow
 def test_the_request_of_another_client_with_the_same_mac_address_denies_no_lease(lan):
     configure(lan, 'class = [{ name = "c", vendor-class = "camera", deny = true }]')
     assert boot(lan, {c.OPT_CLIENT_ID: b"\0extender"})
@@ -121,6 +123,7 @@ def test_the_request_of_another_client_with_the_same_mac_address_denies_no_lease
     assert ["denied" in row for row in lan.servers[0].json("leases")["clients"]] == [False]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("host", "sent"),
     [('called = "phone"', {c.OPT_HOSTNAME: b"phone"}), ('client-id = "text:phone"', {c.OPT_CLIENT_ID: b"phone"})],
@@ -136,6 +139,7 @@ def test_a_device_that_is_denied_and_allowed_stays_one_device(lan, host, sent, h
     assert "no renewal" not in said(lan.servers[0], OTHER)
 
 
+@pytest.mark.slow
 def test_an_allowed_dhcpv6_client_is_no_longer_refused(lan):
     client = lan.client()
     lan.servers[0].ask("config-merge", toml='subnet = [{ network = "2001:db8:1::/64" }]')
@@ -147,12 +151,14 @@ def test_an_allowed_dhcpv6_client_is_no_longer_refused(lan):
     assert lan.servers[0].ask("refused")["refused"] == []
 
 
+@pytest.mark.slow
 def test_allow_lifts_the_deny_list_and_the_reservations_denial(lan):
     configure(lan, f'dhcp.deny = ["{DEVICE}"]\nreservation = [{{ mac = "{DEVICE}", hostname = "a", deny = true }}]')
     lan.servers[0].ctl("deny", "--remove", DEVICE)
     assert boot(lan, {})
 
 
+@pytest.mark.slow
 def test_explain_tells_why_a_machine_has_not_booted_and_what_it_gets_after_the_cure(lan):
     configure(lan, BOOT.replace("00007", "00009"))
     assert not any(boot(lan, {c.OPT_VENDOR_CLASS: UEFI}).file)
@@ -188,6 +194,7 @@ def test_the_debug_log_has_the_reply_as_it_was_sent(lan):
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_partners_say_the_same_of_an_address_and_nothing_of_blocks(lan):
     configure(lan, f'reservation = [{{ mac = "{OTHER}", address = "10.0.0.101" }}]')
     assert lan.boot(1)
@@ -209,6 +216,7 @@ def test_a_partners_status_says_nothing_of_the_mesh_protocol(lan):
     assert not re.search("claim|classic|strict|block", lan.servers[0].ctl("status"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", [f'mac = "{DEVICE}"', 'called = "phone"', 'client-id = "text:phone"'])
 def test_a_reserved_address_opens_its_device_with_the_lease_that_it_still_has(lan, host):
     address = dotted(boot(lan, {c.OPT_HOSTNAME: b"phone", c.OPT_CLIENT_ID: b"phone"}).yiaddr)
@@ -217,6 +225,7 @@ def test_a_reserved_address_opens_its_device_with_the_lease_that_it_still_has(la
         assert get(lan, f"/{subject}")["device"]["addresses"] == [address, "10.0.0.9"]
 
 
+@pytest.mark.slow
 def test_a_label_shows_without_a_lease_and_in_the_history(lan):
     server = lan.servers[0]
     assert lan.boot(1)
@@ -232,6 +241,7 @@ def test_a_label_shows_without_a_lease_and_in_the_history(lan):
     assert json.loads(server.http(f"/api/v1/past/{DEVICE}?{minute}"))["history"] == [past]
 
 
+@pytest.mark.slow
 def test_searches_find_what_the_rows_show(lan):
     raspberry = "B8:27:EB:00:00:01"
     hosts = (
@@ -248,6 +258,7 @@ def test_searches_find_what_the_rows_show(lan):
         assert [row["id"] for row in get(lan, f"?{query}")["devices"]] == found, query
 
 
+@pytest.mark.slow
 def test_explain_says_that_each_partner_names_itself_as_the_boot_server(lan):
     configure(lan, 'dhcp.boot-file = "ipxe.efi"')
     assert boot(lan, {c.OPT_PARAMETER_LIST: bytes((c.OPT_BOOT_FILE,))})
@@ -257,11 +268,13 @@ def test_explain_says_that_each_partner_names_itself_as_the_boot_server(lan):
         assert "x00" not in said(server)
 
 
+@pytest.mark.slow
 def test_an_address_outside_the_pool_is_compared_with_all_subnets(lan):
     lan.servers[0].ask("config-merge", toml='subnet = [{ network = "10.9.0.0/24", relays = "10.9.0.1" }]')
     assert "10.8.0.1 is not in the pool (10.0.0.0/24, 10.9.0.0/24)" in said(lan.servers[0], "10.8.0.1")
 
 
+@pytest.mark.slow
 def test_a_container_is_not_listed_under_the_names_of_its_host(lan):
     host = dotted(boot(lan, {c.OPT_CLIENT_ID: b"\1" + mac(1)}).yiaddr)
     guest = dotted(boot(lan, {c.OPT_CLIENT_ID: b"\0box", c.OPT_HOSTNAME: b"box"}).yiaddr)
@@ -315,6 +328,7 @@ def test_a_container_that_sends_its_hosts_name_is_not_released_by_it(lan, more):
     server.ctl("release", "nas", status=2)
 
 
+@pytest.mark.slow
 def test_explain_keeps_the_requests_of_a_host_and_its_container_apart(lan):
     host_and_container(lan)
     server = lan.servers[0]

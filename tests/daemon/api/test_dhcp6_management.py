@@ -273,6 +273,7 @@ def test_explain_in_a_mesh_names_a_blocks_owner_only_after_the_claim(lan, monkey
     assert ("Its block belongs to" in unwrapped(lan.servers[0].ctl("explain", held))) is has_owner
 
 
+@pytest.mark.slow
 def test_explain_says_why_an_address_has_no_lease(lan):
     host = Reservation(duids=(b"\0\4" + bytes(16),), address6=address("2001:db8:1::17"), name="printer")
     lan.edit(reservations=(host,))
@@ -312,6 +313,7 @@ def test_a_held_prefix_is_not_delegated(make):
     assert "in no range" in lan.servers[0].ctl("reserve", "2001:db8:9::1", status=2)
 
 
+@pytest.mark.slow
 def test_a_full_prefix_pool_is_no_problem_while_another_has_room(make):
     pools = (PrefixPool(prefix("2001:db8:2::/56"), 56), PrefixPool(prefix("2001:db8:3::/56"), 56))
     lan = make(policy=Policy(subnets6=(replace(SUBNET, prefix_pools=pools),)))
@@ -323,6 +325,7 @@ def test_a_full_prefix_pool_is_no_problem_while_another_has_room(make):
     assert "2001:db8:2::/56, 2001:db8:3::/56 (2 of 2 taken)" in problems
 
 
+@pytest.mark.slow
 def test_a_full_pool_and_its_unserved_client_are_reported(make):
     pools = (PrefixPool(prefix("2001:db8:2::/55"), 56),)
     small = replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::1ff"),), prefix_pools=pools)

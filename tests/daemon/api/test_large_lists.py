@@ -57,6 +57,7 @@ def test_reservations_come_in_pages_of_any_size() -> None:
         assert [[row] for row in cluster.run(0, "reservations")[kind]] == [page[kind] for page in pages]
 
 
+@pytest.mark.slow
 def test_the_first_ipv6_leases_need_no_rows_for_the_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with contextlib.ExitStack() as resources:
         lan = ManagedLan6(tmp_path, monkeypatch, resources)

@@ -110,6 +110,7 @@ def test_after_any_edits_the_next_ack_agrees_with_the_page(lan, server, seed):
         assert page["label"] == wanted.get("label"), steps
 
 
+@pytest.mark.slow
 def test_reservations_for_different_subnets_stay_apart(server):
     add(server, mac=OLD, hostname="laptop")
     rows = [{"mac": OLD, "address": f"10.0.{n}.9", "subnet": f"10.0.{n}.0/24"} for n in (0, 1)]
@@ -119,6 +120,7 @@ def test_reservations_for_different_subnets_stay_apart(server):
         add(server, mac=OLD, hostname="other")
 
 
+@pytest.mark.slow
 def test_a_successor_that_was_named_keeps_one_reservation(server):
     add(server, mac=OLD, address="10.0.0.9")
     add(server, mac=NEW, hostname="printer")
@@ -128,6 +130,7 @@ def test_a_successor_that_was_named_keeps_one_reservation(server):
     ]
 
 
+@pytest.mark.slow
 def test_stored_duplicates_open_and_are_named(server):
     both = f'reservation = [{{ mac = "{OLD}", deny = true }}, {{ mac = "{OLD}", address = "10.0.0.9" }}]'
     assert "gets only one of the two" in server.ask("config-merge", toml=both)["warnings"][0]
@@ -137,12 +140,14 @@ def test_stored_duplicates_open_and_are_named(server):
     assert "deny" not in second["values"]
 
 
+@pytest.mark.slow
 def test_a_second_device_with_a_name_is_warned_of(server):
     add(server, mac=OLD, hostname="nas", address="10.0.0.9")
     assert add(server, mac=OLD, hostname="nas", address="10.0.1.9")["warnings"] == []
     assert "has the name NAS too" in add(server, mac=NEW, hostname="NAS")["warnings"][0]
 
 
+@pytest.mark.slow
 def test_new_routers_replace_the_option_that_would_override_them(lan, server):
     fragment = 'subnet = [{ network = "10.0.0.0/24", routers = "10.0.0.254" }]'
     assert "in place of its routers" in server.ask("config-merge", toml=fragment, dry_run=True)["warnings"][0]
@@ -160,6 +165,7 @@ def test_going_back_says_that_the_length_of_the_history_stays(server):
     assert server.ask("config-restore", version=restored["version"])["warnings"] == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("typed", "why"),
     [
@@ -176,6 +182,7 @@ def test_a_mistyped_mac_address_is_refused(server, typed, why):
         add(server, mac=f"{NEW}, {typed.replace(' ', '')}", address="10.0.0.9")
 
 
+@pytest.mark.slow
 def test_a_short_spelling_is_valid_and_a_file_with_a_doubtful_one_loads(server):
     add(server, mac="2:0:5e:10:3:0", address="10.0.0.9")
     answer = server.ask("config-merge", toml='reservation = [{ mac = "02:00:5e:10:0f:0", address = "10.0.0.8" }]')

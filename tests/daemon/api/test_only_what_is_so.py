@@ -56,6 +56,7 @@ def with_full_leases(lan, number):
     return clients
 
 
+@pytest.mark.slow
 def test_an_end_that_a_crash_has_prolonged_is_not_shown_as_exact(lan):
     with_full_leases(lan, 4)
     assert lan.renew(lan.arrive(4, at=1)) == {3600}
@@ -76,6 +77,7 @@ def test_an_end_that_a_crash_has_prolonged_is_not_shown_as_exact(lan):
         assert server.ctl("leases").count(" <") == len(limits)
 
 
+@pytest.mark.slow
 def test_after_a_restart_of_both_the_history_tells_when_a_device_was_seen(lan, server):
     with_full_leases(lan, 1)
     history = server.history
@@ -92,6 +94,7 @@ def test_after_a_restart_of_both_the_history_tells_when_a_device_was_seen(lan, s
     assert "at_most" not in device["leases"][0]
 
 
+@pytest.mark.slow
 def test_a_declined_address_does_not_hide_the_next_lease(lan, server):
     declined = lan.boot(1)
     options = {c.OPT_MESSAGE_TYPE: bytes((c.DECLINE,)), 50: lan.held.pop(1).to_bytes(4)}
@@ -116,6 +119,7 @@ def test_the_devices_of_a_retired_server_are_still_counted(lan, server):
     assert all("retired" not in each["text"] for each in server.ask("status")["attention"])
 
 
+@pytest.mark.slow
 def test_a_takeover_is_called_complete_only_at_its_last_end(lan, server):
     with_full_leases(lan, 4)
     lan.run_for(3400)
@@ -137,6 +141,7 @@ def test_an_export_follows_the_search(lan, server):
     assert (row["address"], row["zone"][:3]) == (first, "UTC")
 
 
+@pytest.mark.slow
 def test_partners_show_the_latest_check_and_a_survivor_says_what_it_cannot_test(lan, server):
     def check(at, fault):
         for each in lan.servers:
@@ -161,6 +166,7 @@ def test_partners_show_the_latest_check_and_a_survivor_says_what_it_cannot_test(
     assert "cannot test" in check(0, "")["untested"]
 
 
+@pytest.mark.slow
 def test_a_draft_is_applied_on_top_of_another_edit(server):
     shown = server.ask("config-show")["toml"]
     draft = shown.replace("10.0.0.199", "10.0.0.150").partition("[[class]]")
@@ -180,6 +186,7 @@ def test_a_repeated_addition_changes_nothing(server):
     assert moved["fields"][0]["before"] == "phones, cameras"
 
 
+@pytest.mark.slow
 def test_a_class_in_use_is_not_advised_to_be_pruned(server):
     server.ask("reserve-host", mac=DEVICE, address="10.0.0.9", classes=["phones"])
     with pytest.raises(ValueError, match="take the class out of it") as refusal:

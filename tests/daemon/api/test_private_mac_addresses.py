@@ -50,6 +50,7 @@ def get(server, path):
     return json.loads(server.http(f"/api/v1/{path}"))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_lists_explain_and_deny_follow_the_phone(lan, kind):
     address = change_mac_twice(lan, KINDS[kind])
@@ -86,6 +87,7 @@ def test_the_lists_explain_and_deny_follow_the_phone(lan, kind):
     assert server.json("history", LABEL)["history"][0]["mac"] == MACS[-1]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_history_of_the_label_has_the_former_mac_addresses(lan, kind):
     lan.servers[0].ask("config-merge", toml=KINDS[kind])
@@ -104,6 +106,7 @@ def test_a_name_that_the_history_cannot_search_leaves_the_present_mac_address(la
     assert [row["mac"] for row in lan.servers[0].json("history", LABEL)["history"]] == [MACS[0]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subject", [MACS[0], f"id:01:{MACS[0]}"], ids=["mac", "client-id"])
 def test_the_running_lease_of_a_denied_device_is_marked(lan, subject):
     address = lan.residents.boot(PHONES[0])
@@ -125,6 +128,7 @@ def test_a_denial_in_another_subnet_marks_no_lease(lan):
     assert "denied" not in lan.servers[0].ctl("leases", address)
 
 
+@pytest.mark.slow
 def test_a_phone_whose_lease_has_ended_is_known_by_its_last_mac_address(lan):
     change_mac_twice(lan, KINDS["mac-and-address"])
     assert lan.servers[1].json("release", LABEL)["released"] == FIXED
@@ -134,6 +138,7 @@ def test_a_phone_whose_lease_has_ended_is_known_by_its_last_mac_address(lan):
     assert server.json("history", LABEL)["history"][0]["mac"] == MACS[-1]
 
 
+@pytest.mark.slow
 def test_a_phone_that_was_denied_by_its_mac_address_is_allowed_by_its_label(lan):
     change_mac_twice(lan, KINDS["name-and-address"])
     server = lan.servers[1]
@@ -148,6 +153,7 @@ def test_a_phone_that_was_denied_by_its_mac_address_is_allowed_by_its_label(lan)
     assert is_renewed(lan)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_phones_address_stands_for_its_reservation(lan, kind):
     address = change_mac_twice(lan, KINDS[kind])
@@ -192,6 +198,7 @@ def test_a_phone_in_the_servers_own_file_is_denied_by_its_present_mac_address(la
     assert not is_renewed(lan)
 
 
+@pytest.mark.slow
 def test_a_namesake_with_a_reservation_of_its_own_is_another_device(lan):
     other = Device(NAME, 950)
     lan.servers[0].ask(
@@ -208,6 +215,7 @@ def test_a_namesake_with_a_reservation_of_its_own_is_another_device(lan):
     lan.residents.renew([other])
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("subject", [LABEL, NAME, FIXED])
 @pytest.mark.parametrize("kind", ["mac-and-address", "mac-and-options"])
 def test_allowing_the_phone_lifts_its_own_denial_and_not_that_of_a_namesake(lan, kind, subject):
@@ -259,6 +267,7 @@ def test_the_devices_page_says_when_it_will_move(lan, subject):
         assert f"it has {address}, and moves to the reserved address" in get(server, f"devices/{page}")["move"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("match", ['client-id = "01:02:03"', f'called = "{NAME}"\nmac = "{MACS[0]}"'])
 def test_explain_tells_of_the_move_however_the_device_is_named(lan, match):
     phone = Device(NAME, 902, client_id=b"\1\2\3")
@@ -278,6 +287,7 @@ def test_explain_promises_no_move_to_an_address_in_another_subnet(lan):
     assert "moves" not in lan.servers[0].ctl("explain", lan.residents.boot(PHONES[0]))
 
 
+@pytest.mark.slow
 def test_a_lease_that_has_run_out_during_an_outage_is_not_the_devices_any_more(lan):
     lan.servers[0].ask("config-merge", toml='dhcp.lease-time = "60s"')
     former = lan.residents.boot(PHONES[0])

@@ -41,6 +41,7 @@ def pair(tmp_path, monkeypatch):
         yield lan
 
 
+@pytest.mark.slow
 def test_explain_says_that_a_running_lease_and_its_reservation_are_left_behind(pair):
     reservation = f'reservation = [{{ mac = "{DEVICE}", address = "{RESERVED}" }}]'
     pair.set_subnets(OLD, more=reservation)
@@ -55,6 +56,7 @@ def test_explain_says_that_a_running_lease_and_its_reservation_are_left_behind(p
     assert "not renewed" not in str(pair.said(RESERVED))
 
 
+@pytest.mark.slow
 def test_a_device_that_has_moved_has_only_its_new_address(pair):
     assert pair.boot(1)
     old = dotted(pair.held[1])
@@ -68,6 +70,7 @@ def test_a_device_that_has_moved_has_only_its_new_address(pair):
     assert all(because[0].startswith(former) for because in pair.said(old))
 
 
+@pytest.mark.slow
 def test_a_lease_in_another_subnet_is_no_former_one(pair):
     assert pair.boot(1)
     old = dotted(pair.held[1])
@@ -99,10 +102,12 @@ def lose_subnet(pair, numbers):
     return [server.ask("status")["devices"]["text"] for server in servers]
 
 
+@pytest.mark.slow
 def test_a_server_points_to_its_partner_that_is_in_the_network(pair):
     assert "a partner still runs" in lose_subnet(pair, [0])[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_ipv6", "what"), [(True, "an IPv4 address"), (False, "an address")])
 def test_neither_server_points_to_its_partner_while_both_lack_the_new_network(pair, has_ipv6, what):
     pair.set_subnets(NEW)

@@ -122,6 +122,7 @@ def test_explain_tells_the_lease_from_the_hold(lan, granter):
         assert f"is held for {DEVICE} for up to 1h" in third
 
 
+@pytest.mark.first_case_quick
 @either_granter
 @pytest.mark.parametrize("second_granter", [0, 1])
 def test_the_next_renewal_replaces_the_end(lan, granter, second_granter):
@@ -143,6 +144,7 @@ def test_a_full_lease_replaces_a_shortened_one(lan, granter):
     assert all(end > lan.now + LEASE_S - 60 and not held_until for end, held_until in listed(lan))
 
 
+@pytest.mark.first_case_quick
 @either_granter
 @pytest.mark.parametrize("restarted", [0, 1])
 @pytest.mark.parametrize("is_crash", [False, True])
@@ -195,6 +197,7 @@ def test_all_lists_have_the_devices_end_after_any_renewals_edits_and_restarts(la
         lan.run_for(rng.choice([0, granted_s / 3]))
 
 
+@pytest.mark.slow
 @either_granter
 def test_the_end_of_a_reserved_address_outlasts_restarts_although_only_one_server_holds_it_longer(lan, granter):
     """Outside the ranges, a binding's term is never lowered, and so the partner keeps the former end."""
@@ -318,6 +321,7 @@ def test_a_released_lease_has_no_shortened_end(lan, granter):
     assert "held_s" not in str(other.json("leases", "--here")) + str(other.json("leases", "--copies"))
 
 
+@pytest.mark.slow
 @either_granter
 def test_the_history_ends_with_the_lease_also_after_the_hold(lan, granter):
     def ends():

@@ -19,6 +19,7 @@ def lan(tmp_path, monkeypatch):
         yield LivedInLan(tmp_path, monkeypatch, resources, f'subnet = [{{ network = "{HOME}0/24" }}]')
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("device", [BARE, TYPED], ids=lambda device: device.name)
 def test_reserve_and_deny_match_both_forms(lan, device):
     server = lan.servers[0]
@@ -31,6 +32,7 @@ def test_reserve_and_deny_match_both_forms(lan, device):
     assert server.json("reserve")["hosts"] == []
 
 
+@pytest.mark.slow
 def test_the_lease_of_such_a_client_is_found_and_reserved(lan):
     server, address = lan.servers[0], lan.residents.boot(TYPED)
     for command in ("leases", "explain"):
@@ -39,6 +41,7 @@ def test_the_lease_of_such_a_client_is_found_and_reserved(lan):
     assert [host["address"] for host in server.json("reserve")["hosts"]] == [address]
 
 
+@pytest.mark.slow
 def test_a_reservation_of_one_form_gains_the_other_only_by_the_text(lan):
     server = lan.servers[0]
     server.ctl("reserve", "id:00:77:6f:72:6b", FIXED)

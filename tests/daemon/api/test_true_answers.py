@@ -41,6 +41,7 @@ def configure(lan, toml):
     lan.pass_time(5)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("toml", "first"),
     [
@@ -59,6 +60,7 @@ def test_explain_begins_with_what_a_device_gets_that_has_not_asked_yet(lan, toml
     assert bool(lan.boot(1)) == ("gets no" not in first)
 
 
+@pytest.mark.slow
 def test_a_denial_comes_before_a_running_lease_and_ends_with_the_deny_list(lan):
     server = lan.servers[0]
     assert lan.boot(1)
@@ -91,6 +93,7 @@ def test_top_shows_a_dead_servers_share_of_both_families_apart(lan):
     assert rendered(top._gauges(lan.servers[0].ask("status"))).count("withheld") == 2
 
 
+@pytest.mark.slow
 def test_explain_gives_the_dns_name_or_its_holder(lan):
     server = lan.servers[0]
     assert lan.boot(1)
@@ -182,6 +185,7 @@ def call(server, name):
     return next((entry["values"].get("hostname") for entry in entries()), "no entry"), row["label"]
 
 
+@pytest.mark.slow
 def test_a_label_that_only_spells_the_host_name_follows_it(lan):
     server = lan.servers[0]
     assert lan.boot(1)
@@ -192,6 +196,7 @@ def test_a_label_that_only_spells_the_host_name_follows_it(lan):
     assert call(server, "") == ("no entry", None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_reserved", [False, True])
 def test_the_operators_own_label_stays(lan, is_reserved):
     server = lan.servers[0]
@@ -205,6 +210,7 @@ def test_the_operators_own_label_stays(lan, is_reserved):
     assert call(server, "") == (None if is_reserved else "no entry", "Room 214")
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("field", "value", "is_lost"),
     [("client-id", "text:box", True), ("called", "box", True), ("mac", DEVICE, False)],
@@ -244,6 +250,7 @@ def states_and_servers(server):
     return [(row["state"], row["node"]) for row in server.json("leases")["clients"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("names", "named"), [(NAMES, None), (NAMES[:1], NAMES[0])])
 def test_after_a_restart_only_a_single_server_knows_that_it_has_served_a_device(start, names, named):
     lan = start(names)
@@ -267,6 +274,7 @@ def counts(lan):
     return {sum(each["leases"]["leased"] for each in statuses), *shown}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("crashed", [0, 1])
 @pytest.mark.parametrize("down_s", [0, 30, 1500])
 def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed, down_s):
@@ -299,6 +307,7 @@ def test_leases_that_ended_while_a_partner_was_dead_stay_ended(lan, crashed, dow
     assert counts(lan) == {2}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lease_s", [600, 14400], ids=["unwritten", "written"])
 def test_a_lease_that_was_renewed_in_a_cut_is_listed_as_running_after_a_crash(lan, lease_s):
     lan.set_lease_time(lease_s)
@@ -316,6 +325,7 @@ def test_a_lease_that_was_renewed_in_a_cut_is_listed_as_running_after_a_crash(la
     assert counts(lan) == {1}
 
 
+@pytest.mark.slow
 def test_a_crash_beside_one_of_two_partners_does_not_hide_that_a_lease_has_run_out(start):
     lan = start(("a", "b", "c"))
     lan.set_lease_time(300)
@@ -336,6 +346,7 @@ def absent_regulars(start):
     return lan
 
 
+@pytest.mark.slow
 def test_kept_addresses_are_counted(absent_regulars):
     server = absent_regulars.servers[0]
     assert [(row["free"], row["kept"]) for row in server.json("subnets")["subnets"]] == [(30, 16)]
@@ -344,6 +355,7 @@ def test_kept_addresses_are_counted(absent_regulars):
     assert len(server.json("leases", "--state", "expired")["clients"]) == 16
 
 
+@pytest.mark.slow
 def test_a_kept_address_can_be_released(absent_regulars):
     lan = absent_regulars
     lan.servers[0].ask("release", address=dotted(lan.held[1]))
@@ -351,6 +363,7 @@ def test_a_kept_address_can_be_released(absent_regulars):
     assert not lan.nodes[1].inspect.is_kept(lan.held[1])
 
 
+@pytest.mark.slow
 def test_the_advice_names_a_longer_wait_for_kept_addresses(absent_regulars):
     lan = absent_regulars
     assert lan.boot(1)
@@ -361,6 +374,7 @@ def test_the_advice_names_a_longer_wait_for_kept_addresses(absent_regulars):
     assert re.search(r"within 10m \d+s, and the kept ones within 2h", " ".join(lan.servers[0].ctl("status").split()))
 
 
+@pytest.mark.slow
 def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(absent_regulars):
     lan = absent_regulars
     for server in lan.servers:
@@ -372,6 +386,7 @@ def test_the_address_of_an_absent_regular_is_neither_leased_nor_free(absent_regu
             assert "would be offered" not in text
 
 
+@pytest.mark.slow
 def test_all_mac_addresses_of_a_host_are_denied_in_one_change_that_the_preview_shows(lan):
     server = lan.servers[0]
     macs = [mac(number).hex(":") for number in (1, 2)]

@@ -81,6 +81,7 @@ def break_the_disk(lan):
     lan.feed(0, e.StoreHealth(False))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("servers", "event", "withholds"),
     [
@@ -97,6 +98,7 @@ def test_as_many_devices_get_an_address_as_the_status_says(servers, event, withh
     assert Host(lan, 0).status()["addresses"]["available"] == 0
 
 
+@pytest.mark.slow
 def test_a_server_that_joins_a_survivor_counts_no_block_of_a_dead_partner():
     counts = {}
     for event in (stop, kill):
@@ -224,6 +226,7 @@ def lose_two_newcomers(lan):
     lan.kill(3)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("change", [narrow_the_range, find_addresses_in_use, lose_two_newcomers])
 def test_an_earlier_count_does_not_change_a_later_one(change):
     def count(*, was_asked):

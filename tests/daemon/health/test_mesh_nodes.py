@@ -269,6 +269,7 @@ def test_the_sentence_below_the_table_is_as_recent_as_the_table(ctl):
     assert (lines[1].split()[:2], lines[-1]) == (["mill", "missing"], WITHOUT_MILL)
 
 
+@pytest.mark.slow
 def test_a_wiped_node_counts_a_dead_replica_and_serves_from_new_blocks():
     mesh = Mesh()
     for number in range(MILL):

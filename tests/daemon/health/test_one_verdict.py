@@ -58,6 +58,7 @@ def test_a_fault_of_this_server_is_named_as_the_end_of_redundancy(lan):
     assert server.ask("status")["failover"]["text"] == "This server is failing: Leases cannot be stored."
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_clean", [True, False])
 def test_a_restarted_server_is_redundant_before_it_is_safe_to_stop(lan, is_clean):
     lan.arrive(3)
@@ -81,6 +82,7 @@ def test_a_partner_is_not_heard_before_it_has_answered(lan):
     assert "replicated" not in row["meaning"]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("fault", "condition", "can_retire"),
     [

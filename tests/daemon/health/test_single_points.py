@@ -34,6 +34,7 @@ def findings(lan, resolvers=(THIRD,), everyone=None, switched_on=((), ()), **mor
     return {name: text for name, text in found.items() if name.endswith("-not-redundant")}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("boot", "is_tied"),
     [
@@ -56,6 +57,7 @@ def test_a_boot_server_is_reported_if_it_is_one_partner(lan, boot, is_tied, tmp_
     assert set(findings(lan, everyone=boot)) == ({"boot-not-redundant"} if is_tied else set())
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("resolvers", "of_cellar", "expected"),
     [

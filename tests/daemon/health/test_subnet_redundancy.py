@@ -308,6 +308,7 @@ def test_the_sentence_about_devices_names_a_subnet_for_some_classes(lan):
     assert text == "Only devices with a reservation or of certain classes get addresses."
 
 
+@pytest.mark.slow
 def test_a_dead_partner_is_absent_and_a_retired_one_is_not_listed(lan):
     lan.arrive(1)
     compare(lan)
@@ -320,6 +321,7 @@ def test_a_dead_partner_is_absent_and_a_retired_one_is_not_listed(lan):
     assert [row["servers"] for row in found["subnets"] + found["subnets6"]] == [["attic"], ["attic"]]
 
 
+@pytest.mark.slow
 def test_a_server_that_returns_alone_does_not_blame_its_partners_interfaces(lan):
     lan.arrive(1)
     lan.stop(0)
@@ -426,6 +428,7 @@ def test_a_partner_that_sends_no_report_is_proven_by_its_answer_to_the_check(lan
     assert judged(lan, LAN)["state"] == "redundant"
 
 
+@pytest.mark.slow
 def test_the_check_names_a_missing_router_unless_it_is_omitted_on_purpose(lan):
     def findings():
         return {each["name"] for each in json.loads(lan.servers[0].http("/api/v1/check", "POST"))["findings"]}
@@ -496,6 +499,7 @@ def test_partners_that_cannot_replicate_are_not_redundant(lan):
     assert judged(lan, LAN)["state"] == "single"
 
 
+@pytest.mark.slow
 def test_a_removed_subnet_is_no_longer_listed(lan):
     lan.edit(subnets=(BEHIND_RELAYS,))
     lan.edit(subnets=())
@@ -539,6 +543,7 @@ def test_a_server_reports_an_address_that_it_cannot_keep(lan, addresses, said):
     assert [said in text for text in warnings(lan, "own-address")] == ([True] if said else [])
 
 
+@pytest.mark.slow
 def test_a_server_does_not_miss_its_address_in_a_subnet_that_was_removed(lan):
     server = lan.servers[0]
     state = replace(server.daemon_state(), addresses=(own("10.0.0.130", is_gone=True), own("10.0.7.2")))

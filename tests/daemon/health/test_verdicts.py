@@ -448,6 +448,7 @@ def test_a_mesh_node_without_its_server_link_is_at_once_unsafe_to_stop():
     assert not status["failover"]["redundant"]
 
 
+@pytest.mark.slow
 def test_a_mesh_node_with_another_key_is_one_entry_on_each_side():
     one, other = (KeyRing(key, (key,)) for key in (Key.derive(b"1" * 16), Key.derive(b"2" * 16)))
     mesh = living_mesh(0, 1, 2, 3, config=replace(MESH, keys=one))
@@ -525,6 +526,7 @@ def test_a_reservation_for_a_denied_device_warns(site):
     ]
 
 
+@pytest.mark.slow
 def test_a_mesh_node_without_its_server_link_says_that_its_devices_lose_their_leases():
     mesh = living_mesh(0, 1, 2, 3)
     mesh.feed(3, e.ServerLinkDown())
@@ -596,6 +598,7 @@ def test_a_pulled_cable_is_one_entry_that_asks_for_no_running_server_back():
     assert texts["leases-unreplicated"].endswith("Repair the link to fe80::2.")
 
 
+@pytest.mark.slow
 def test_partners_that_are_cut_off_and_full_report_the_new_devices_that_both_leave_unanswered():
     lan = VirtualLan()
     lan.arrive(100)
@@ -635,6 +638,7 @@ def test_a_mesh_with_plenty_of_addresses_does_not_advise_to_end_a_wait():
     assert "frees them now. That server is fe80::4." in str([each["redundancy"]["waits"] for each in statuses])
 
 
+@pytest.mark.slow
 def test_a_wait_in_a_mesh_names_the_node_that_has_just_lost_its_store():
     mesh = living_mesh(0, 0, 1, 1, 2, 2, 3, 3)
     mesh.reboot(1, 5, is_clean=False, has_disk=False)

@@ -313,6 +313,7 @@ def test_a_lease_that_outlasts_the_retention_time_is_not_pruned(cluster: Recordi
     assert cluster.recorders[1].deadline() <= cluster.time() + PRUNE_INTERVAL_S
 
 
+@pytest.mark.slow
 def test_a_long_history_with_ports_arrives_whole_although_datagrams_are_lost(cluster: Recording) -> None:
     rows = [seen(at, is_end=bool(at % 2), port=b"Gi1/0/%d" % (at // 2)) for at in range(2, 802)]
     cluster.stores[1].commit([*rows, seen(900, port=b"\0\4")])
@@ -329,6 +330,7 @@ def test_the_copy_of_an_open_period_ends_although_its_node_never_says_so(cluster
     assert row.ended_at == 200 + KEYED.lease_time_s + KEYED.renewal_slack_s
 
 
+@pytest.mark.slow
 def test_a_returning_node_also_copies_an_older_entry_that_may_stand_for_a_missed_renewal(cluster: Recording) -> None:
     cluster.swarm.run_for(2 * KEYED.renewal_slack_s)
     cluster.run_timers(22)

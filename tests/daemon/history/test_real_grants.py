@@ -103,6 +103,7 @@ def test_without_an_outage_each_server_knows_the_exact_ends(site, asked):
     assert lan.periods(asked, 2) == about(came_at[1], renewed_at)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("asked", [0, 1])
 def test_a_lease_whose_address_stays_a_regulars_ends_at_its_expiry(site, asked):
     lan = site(2, HOUR_S)
@@ -138,6 +139,7 @@ def test_a_lease_that_a_partner_out_of_reach_has_renewed_does_not_end_with_its_c
     assert read_periods(lan.machines[1].path, HistoryQuery(lan.held[1]))[0].until >= renewed_at + LEASE_S
 
 
+@pytest.mark.slow
 def test_a_renewal_that_a_crash_has_kept_from_the_partner_still_counts(site):
     lan = site(2)
     lan.lease(1, at=0)
@@ -165,6 +167,7 @@ def test_a_restart_does_not_forget_an_unwritten_renewal(site, halt):
     assert renewed_at + LEASE_S <= ended_at < restarted_at + 1.1 * LEASE_S
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("halt", [Site.stop, Site.crash])
 def test_a_lease_that_runs_out_after_a_restart_of_both_partners_gets_an_end(site, halt):
     lan = site(2)
@@ -181,6 +184,7 @@ def test_a_lease_that_runs_out_after_a_restart_of_both_partners_gets_an_end(site
         assert renewed_at + LEASE_S - 3 <= lan.periods(asked, 1)[1] < restarted_at + 1.1 * LEASE_S
 
 
+@pytest.mark.slow
 def test_a_renewal_that_only_a_lost_store_had_still_counts_after_the_partners_restart(site):
     lan = site(2)
     lan.lease(1, at=0)
@@ -224,6 +228,7 @@ def test_a_returning_server_copies_what_it_has_missed(site, error_s):
     assert lan.periods(0, 2) == lan.periods(lan.alone(1), 2) == about(came_at, came_at + 100)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_server_that_was_cut_off_copies_what_it_has_missed(site, restarts):
     lan = site(2)
@@ -241,6 +246,7 @@ def test_a_server_that_was_cut_off_copies_what_it_has_missed(site, restarts):
     assert lan.periods(lan.alone(1), 1) == about(came_at, came_at + lan.granted[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("splits_lan", "back_to"), [(False, 0), (False, 1), (True, 0)])
 def test_a_lease_that_was_released_beyond_a_cut_is_not_joined_with_the_next(site, splits_lan, back_to):
     lan = site(2, lease_s=DAY_S)
@@ -257,6 +263,7 @@ def test_a_lease_that_was_released_beyond_a_cut_is_not_joined_with_the_next(site
     assert lan.periods(1, 1) == about(came_at, left_at, back_at, None)
 
 
+@pytest.mark.slow
 def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_last_known_ack(site):
     lan = site(2, lease_s=4 * HOUR_S)
     lan.reboot_servers()
@@ -277,6 +284,7 @@ def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_l
     assert ends_at - 3 <= ended_at <= ends_at + HOUR_S + 3
 
 
+@pytest.mark.slow
 def test_an_older_ack_does_not_end_a_lease_that_was_renewed_in_a_cut_before_a_crash(site):
     lan = site(2, HOUR_S)
     lan.lease(1, at=1)
@@ -295,6 +303,7 @@ def test_an_older_ack_does_not_end_a_lease_that_was_renewed_in_a_cut_before_a_cr
     assert [lan.periods(number, 1, fields=("ended_at",))[-1] for number in (0, 1)] == [None, None]
 
 
+@pytest.mark.slow
 def test_renewals_beside_a_dead_partner_add_no_periods(site):
     lan = site(2, lease_s=HOUR_S)
     lan.lease(1, at=0)
@@ -303,6 +312,7 @@ def test_renewals_beside_a_dead_partner_add_no_periods(site):
     assert len(read_periods(lan.machines[0].path, HistoryQuery(lan.held[1]))) == 1
 
 
+@pytest.mark.slow
 def test_while_one_of_three_is_missing_the_others_learn_of_each_others_releases(site):
     lan = site(3, lease_s=DAY_S)
     came_at = lan.lease(1, at=0)
@@ -315,6 +325,7 @@ def test_while_one_of_three_is_missing_the_others_learn_of_each_others_releases(
     assert lan.periods(lan.alone(1), 1) == about(came_at, left_at)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("missing", "copies"), [((), 0), ((2,), 2 * 10)])
 def test_reachable_servers_copy_only_while_another_is_missing_and_only_the_latest(site, monkeypatch, missing, copies):
     lan = site(3)
@@ -361,6 +372,7 @@ def release_while_one_is_down(lan):
     return came_at, left_at
 
 
+@pytest.mark.slow
 def test_a_lease_that_was_released_while_a_server_was_down_is_not_joined_with_the_next(site):
     lan = site(2, lease_s=DAY_S)
     came_at, left_at = release_while_one_is_down(lan)
@@ -371,6 +383,7 @@ def test_a_lease_that_was_released_while_a_server_was_down_is_not_joined_with_th
     assert lan.periods(lan.alone(1), 1) == about(came_at, left_at, back_at, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_rebooted", [False, True])
 def test_a_server_that_has_missed_a_release_and_returns_alone_does_not_hide_it(site, is_rebooted):
     lan = site(2, lease_s=DAY_S)
@@ -390,6 +403,7 @@ def test_a_server_that_has_missed_a_release_and_returns_alone_does_not_hide_it(s
         assert lan.history(asked, dotted(lan.held[1]), int(left_at) + 600) == []
 
 
+@pytest.mark.slow
 def test_a_period_is_whole_from_any_of_its_moments_after_many_restarts(site):
     lan = site(1, lease_s=DAY_S)
     came_at = lan.lease(1)
@@ -417,6 +431,7 @@ def test_a_release_and_a_new_lease_within_seconds_are_two_periods(site):
     assert lan.periods(0, 1) == about(came_at, left_at, back_at, None)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("is_restarted", [False, True])
 @pytest.mark.parametrize("error_s", [-NIGHT_S, -EPOCH], ids=["the time of the power cut", "1970"])
 def test_setting_the_clock_corrects_this_boots_entries(site, error_s, is_restarted):
@@ -453,6 +468,7 @@ def test_a_release_before_the_clock_is_set_ends_an_older_period_at_the_right_tim
     assert lan.periods(0, 1) == about(came_at, left_at)
 
 
+@pytest.mark.slow
 def test_a_renewal_at_the_partner_just_before_the_clock_is_set_is_recorded(site):
     lan = site(2, lease_s=DAY_S)
     lan.lease(1, at=0)
@@ -466,6 +482,7 @@ def test_a_renewal_at_the_partner_just_before_the_clock_is_set_is_recorded(site)
     assert lan.periods(lan.alone(1), 1, fields=["heard_at"]) == about(renewed_at)
 
 
+@pytest.mark.slow
 def test_a_stored_release_that_an_unset_clock_has_moved_does_not_end_the_next_lease(site):
     lan = site(2, lease_s=HOUR_S)
     lan.lease(1, at=0)
@@ -505,6 +522,7 @@ def test_a_replica_that_an_unset_clock_has_prolonged_hides_no_renewal(site):
     assert lan.periods(lan.alone(1), 1)[2:] == about(renewed_at, None)
 
 
+@pytest.mark.slow
 def test_a_copy_from_a_board_whose_clock_is_unset_gets_the_right_times(site):
     lan = site(2)
     lan.crash(0)
@@ -539,6 +557,7 @@ def test_the_leases_that_a_partner_stores_again_after_its_pause_are_no_renewals(
     assert lan.periods(0, 1) == about(came_at, came_at + DAY_S + HOUR_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_restarted", [False, True])
 def test_the_join_of_a_new_server_is_no_renewal(site, is_restarted):
     lan = site(2, lease_s=DAY_S)
@@ -570,6 +589,7 @@ def test_turning_the_history_on_at_a_restart_begins_the_periods_then(site):
     assert lan.periods(0, 1, fields=("node",)) == ["server0"]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("asked", [0, 1])
 @pytest.mark.parametrize("wanted_s", [[DAY_S, LEASE_S], [DAY_S, LEASE_S, DAY_S]], ids=["shortened", "long again"])
 def test_the_length_of_the_last_ack_outlasts_a_crash_of_both_servers(site, asked, wanted_s):
@@ -588,6 +608,7 @@ def test_the_length_of_the_last_ack_outlasts_a_crash_of_both_servers(site, asked
     assert ends_at <= lan.periods(asked, 1)[1] <= ends_at + HOUR_S + 3
 
 
+@pytest.mark.slow
 def test_a_short_lease_that_a_restarted_partner_revives_keeps_its_end(site):
     lan = site(2, lease_s=2 * HOUR_S)
     lan.lease(1, at=0)
@@ -741,6 +762,7 @@ def phone(site):
     return lan
 
 
+@pytest.mark.slow
 def test_a_partners_grant_to_the_former_mac_address_does_not_date_the_next(phone):
     first = phone.lease(1, at=1)
     phone.run_for(300)
@@ -753,6 +775,7 @@ def test_a_partners_grant_to_the_former_mac_address_does_not_date_the_next(phone
     assert phone.periods(0, 1) + phone.periods(0, 2) == about(first, second, second, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("off_s", [300, 2 * HOUR_S], ids=["running", "over"])
 def test_an_outdated_record_of_the_former_mac_address_neither_ends_a_period_nor_begins_one(phone, off_s):
     phone.crash(1)
@@ -771,6 +794,7 @@ def test_an_outdated_record_of_the_former_mac_address_neither_ends_a_period_nor_
     assert phone.history(1, dotted(phone.held[2]), at=int(phone.time()) - 5)[0]["mac"] == mac(2).hex(":")
 
 
+@pytest.mark.slow
 def test_a_reserved_lease_that_runs_out_on_one_side_of_a_cut_goes_on_at_the_other(phone):
     phone.reboot_servers()
     phone.lease(2, at=0)  # so that this server can free the address alone

@@ -16,6 +16,7 @@ def managed_lan(tmp_path, monkeypatch):
         yield ManagedLan6(tmp_path, monkeypatch, resources)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page_rows", [3, 4, 500])  # a period has up to three rows here
 def test_the_export_has_every_period_once(managed_lan, monkeypatch, page_rows):
     monkeypatch.setattr(query, "PAGE_ROWS", page_rows)

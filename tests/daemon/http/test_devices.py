@@ -39,6 +39,7 @@ def get(tmp_path, monkeypatch):
         yield lambda path: json.loads(lan.servers[1].http(f"/api/v1/devices{path}"))
 
 
+@pytest.mark.slow
 def test_each_device_has_one_row_that_filters_find(get):
     rows = {row["id"]: row for row in get("")["devices"]}
     assert {key: (row["state"], len(row["addresses"])) for key, row in rows.items()} == {

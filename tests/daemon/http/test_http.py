@@ -160,6 +160,7 @@ def test_bad_requests_are_refused_with_a_reason(server: HttpServer, path: str, s
     assert answer["error"]["text"]
 
 
+@pytest.mark.slow
 def test_readiness_fails_while_the_store_fails(server: HttpServer, daemon: Daemon) -> None:
     assert ask(server, "/healthz")[0] == 200
     assert ask(server, "/readyz")[:2] == (200, {"ready": True, "state": "ok", "problems": []})

@@ -112,6 +112,7 @@ def test_what_has_no_equivalent_is_refused(kea, more):
     assert kea.api("GET", "/reservations")["hosts"] == []
 
 
+@pytest.mark.slow
 def test_what_kea_cannot_see_survives_its_changes(kea):
     for address in ("10.0.3.9", "2001:db8:1::9"):
         body = {"address": address, "label": "Hall", "options": {"dns-servers": "10.0.0.53, 2001:db8:1::53"}}
@@ -253,6 +254,7 @@ def test_any_arguments_get_a_result(kea, command, arguments, host):
     kea.reply("reservation-del", by_mac())
 
 
+@pytest.mark.slow
 def test_the_text_of_a_reply_says_what_must_wait(kea):
     address = lease(kea.swarm, 0, 7)
     number = kea.ask("lease4-get", {"ip-address": address})["subnet-id"]

@@ -26,6 +26,7 @@ def has_name(lan):
     return any(page.leases for page in names.pages(0))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("mishap", [lambda lan: None, lambda lan: lan.start(0), lambda lan: lan.declare_down(1, at=0)])
 def test_a_renewal_that_was_not_replicated_keeps_the_name(lan, mishap):
     lan.renew_by_unicast([NAS], at=1)
@@ -48,6 +49,7 @@ def is_released(lan):
     lan.give_back(NAS, at=0)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("story", [lambda lan: None, lambda lan: lan.stop(1), expires_in_contact, is_released])
 def test_otherwise_the_name_ends_with_the_lease(lan, story):
     assert has_name(lan)

@@ -60,6 +60,7 @@ def test_two_edits_in_one_second_have_different_versions() -> None:
     assert max(first.version, second.version) < 1 << 53  # exact in JavaScript
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("table", "start"), [("subnet", SUBNET), ("class", CLASS), ("reservation", HOST)])
 def test_edits_of_different_fields_and_options_hold(table: str, start: str) -> None:
     start += 'vendor-class = "snom"\n' if table == "class" else ""
@@ -162,6 +163,7 @@ def test_each_servers_last_edit_of_its_own_fields_holds_in_any_order_of_delivery
         assert servers.fields(0) == {name: value for name, value in wanted.items() if value is not None}, seed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("drops_stamps", [False, True])
 def test_servers_converge_after_edits_of_the_same_fields_also_if_some_never_combine(drops_stamps: bool) -> None:
     for seed in range(40):

@@ -84,6 +84,7 @@ def test_bad_settings_are_named(cluster, body, message):
     cluster.api("GET", HOST, status=404)
 
 
+@pytest.mark.slow
 def test_a_device_has_a_reservation_in_each_subnet(cluster):
     cluster.api("PUT", HOST, {"address": "10.0.3.9"})
     cluster.api("PUT", HOST, {"address": "10.0.8.9", "subnet": LAB, "only": "new"})
@@ -99,6 +100,7 @@ def test_a_device_has_a_reservation_in_each_subnet(cluster):
     assert hosts(cluster, "address", "address6") == [("10.0.3.9", "2001:db8:1::9")], "without a subnet, it moves"
 
 
+@pytest.mark.slow
 def test_an_export_restores_the_reservations(cluster):
     cluster.api("PUT", HOST, {"address": "10.0.3.9", "name": "printer", "label": "=Ann's, 1st; floor", **SETTINGS})
     cluster.api("PUT", HOST, {"address": "10.0.8.9", "subnet": LAB})

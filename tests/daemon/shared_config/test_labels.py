@@ -26,6 +26,7 @@ def label(cluster):
     return row["label"]
 
 
+@pytest.mark.slow
 def test_a_backup_brings_labels_back(cluster):
     backup = cluster.run(2, "config-show")["toml"]
     cluster.api("PUT", "/config", {"toml": POLICY})
@@ -107,6 +108,7 @@ def test_a_change_on_an_earlier_version_is_refused(cluster, method, path, body):
     assert send(current, 200)["changes"]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("command", "arguments"),
     [
@@ -122,6 +124,7 @@ def test_a_label_outlasts_the_devices_reservation(cluster, command, arguments):
     assert (label(cluster), cluster.run(2, "reservations")["hosts"]) == (LABEL, [])
 
 
+@pytest.mark.slow
 def test_a_reservation_that_keeps_an_address_keeps_its_label_to_itself(cluster):
     cluster.run(0, "config-merge", toml='subnet = [{ network = "2001:db8::/64" }]')
     for address in ("10.0.5.9", "2001:db8::9"):

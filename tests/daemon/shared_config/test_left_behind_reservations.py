@@ -90,6 +90,7 @@ def test_a_refused_form_names_its_field(cluster, body, about):
     assert error["text"].startswith(f"{about}: ")
 
 
+@pytest.mark.slow
 def test_a_reservation_whose_class_was_removed_meanwhile_can_be_labelled(cluster):
     cluster.run(0, "config-merge", toml='class = [{ name = "a", vendor-class = "a" }]')
     cluster.isolate(1)

@@ -79,6 +79,7 @@ def test_what_belongs_to_one_machine_may_differ(lan):
     assert not said(lan)
 
 
+@pytest.mark.slow
 def test_alerts_on_one_server_are_reported_until_that_server_is_retired(lan):
     lan.servers[0].api.health.alerts = SimpleNamespace(urls=["json://127.0.0.1/SECRET"], findings=list)
     assert "alerts.url-file differs: on at attic; off at cellar" in said(lan)
@@ -106,6 +107,7 @@ def test_tokens_are_compared_without_being_revealed(lan):
     assert not said(lan), "a rotation of the swarm key changes no token"
 
 
+@pytest.mark.slow
 def test_a_file_that_overrides_a_shared_value_is_reported_on_all_servers(lan):
     reload(lan.servers[1], 'options.dns-servers = "10.0.0.53"')
     lan.servers[0].ask("config-set", values={"dns-servers": "10.0.0.53"})
@@ -114,6 +116,7 @@ def test_a_file_that_overrides_a_shared_value_is_reported_on_all_servers(lan):
     assert said(lan).startswith("The shared options.dns-servers is overridden at cellar.")
 
 
+@pytest.mark.slow
 def test_only_the_fields_and_options_that_a_file_changes_in_a_subnet_are_named(lan):
     subnet = '[[subnet]]\nnetwork = "10.7.0.0/24"\noptions.domain-name = "lan"\n'
     reload(lan.servers[1], subnet + 'lease-time = "2h"\noptions.ntp-servers = "10.7.0.1"')
@@ -122,6 +125,7 @@ def test_only_the_fields_and_options_that_a_file_changes_in_a_subnet_are_named(l
     assert lan.servers[1].shared_config.inactive() == {"subnet 10.7.0.0/24": "the local file sets lease-time"}
 
 
+@pytest.mark.slow
 def test_a_server_that_is_no_gateway_may_override_this_server(lan):
     reload(lan.servers[1], 'options.dns-servers = "10.0.0.53"')
     lan.servers[0].ask("config-set", values={"dns-servers": "this-server"})

@@ -97,6 +97,7 @@ def test_an_invalid_file_changes_nothing(cluster: Cluster, toml: str, message: s
     assert cluster.run(0, "config-show")["version"] == 0
 
 
+@pytest.mark.slow
 def test_a_nodes_own_file_wins_field_by_field_and_a_node_can_opt_out(cluster: Cluster) -> None:
     reload(cluster.hosts[1], 'dhcp.lease-time = 99\nsubnet = [{ network = "10.0.5.0/24", routers = "10.0.5.1" }]')
     reload(cluster.hosts[2], "swarm.shared-config = false")

@@ -136,6 +136,7 @@ def trimmed_heap():
     _trim()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "make", [lambda: b"x" * 2 * RECLAIM_AFTER_BYTES, lambda: [object() for _ in range(600_000)]], ids=["large", "many"]
 )
