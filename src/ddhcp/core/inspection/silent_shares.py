@@ -16,9 +16,12 @@ from ..state.mesh_terms import kept_until
 from ..state.ranks import TRUSTED
 from ..state.replica_sets import ReplicaSet
 from ..wiring import Components
+from .room import Room
 
 SAMPLED_BLOCKS: Final = 256  # of all scopes together
 MIN_SAMPLED_BLOCKS: Final = 16  # of one scope
+
+Keepers = dict[NodeIdentity, Peer]
 
 
 class SilentShares(Component):
@@ -28,19 +31,22 @@ class SilentShares(Component):
         super().__init__(components)
         self._components = components
 
-    def keepers(self, now: float) -> dict[NodeIdentity, Peer]:
+    def keepers(self, now: float) -> Keepers:
         """Return the silent mesh nodes that still keep addresses. Without a link, nobody can be called silent."""
         if not self._sharing.is_mesh_node or self._components.learning.is_running or not self._context.link_up:
             return {}
         silent = [peer for peer in self._peers if self._silences.of_node(peer.address, now) != TRUSTED]
         return {peer.address: peer for peer in silent if now < kept_until(self._context, peer)}
 
-    def left(self, scope: ScopeNumber, silent: dict[NodeIdentity, Peer], now: float) -> int:
-        """Return how many of a scope's free addresses need none of the ``silent`` nodes."""
+    def left(self, room: Room, silent: Keepers, now: float) -> int:
+        """Return how many of a room's free addresses need none of the ``silent`` nodes."""
+        return sum([self._left_in(scope, silent, now) for scope in room.scopes]) if silent else room.free
+
+    def _left_in(self, scope: ScopeNumber, silent: Keepers, now: float) -> int:
         plan = self._leases.plan
         size, free = self._components.usage.size_and_free(scope, now)
-        if not silent or not free:
-            return free
+        if not free:
+            return 0
         all_blocks, claimed_blocks = plan.count_blocks(scope, sorted(self._table.known))
         free_part = max(0.0, 1 - (size - free) * all_blocks / (size * max(1, claimed_blocks)))  # of a claimed block
         step = math.ceil(all_blocks / max(MIN_SAMPLED_BLOCKS, SAMPLED_BLOCKS // plan.scope_count))
@@ -59,9 +65,7 @@ class SilentShares(Component):
                 left += unused
         return min(free, round(left * step)) if withheld else free
 
-    def _count_stored(
-        self, replicas: ReplicaSet, scope: ScopeNumber, silent: dict[NodeIdentity, Peer]
-    ) -> tuple[int, int]:
+    def _count_stored(self, replicas: ReplicaSet, scope: ScopeNumber, silent: Keepers) -> tuple[int, int]:
         """Count a stored block's addresses without a running lease: the usable ones, and those that await a member."""
         leases = self._leases
         usable = awaited = 0
@@ -79,7 +83,7 @@ class SilentShares(Component):
                 usable += 1
         return usable, awaited
 
-    def _is_withheld(self, index: BlockIndex, silent: dict[NodeIdentity, Peer], now: float) -> bool:
+    def _is_withheld(self, index: BlockIndex, silent: Keepers, now: float) -> bool:
         """Return whether a block that this node does not store is a silent node's, or lies in such a node's share."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED:
