@@ -1,6 +1,7 @@
 """Decide who may read and who may make changes over HTTP, and whether connections are encrypted."""
 
 import base64
+import contextlib
 import ipaddress
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -121,9 +122,7 @@ def _tokens_in(path: str | None) -> Watched[Tokens] | None:
 
 
 def _names_in(cert_file: str | None) -> Watched[list[str]] | None:
-    if cert_file is None:
-        return None
-    return Watched(partial(certificate_names, cert_file), [cert_file])
+    return None if cert_file is None else Watched(partial(certificate_names, cert_file), [cert_file])
 
 
 def load_tls(settings: Settings) -> Watched[SSLContext] | None:
@@ -138,17 +137,13 @@ def load_tls(settings: Settings) -> Watched[SSLContext] | None:
 def _credentials(authorization: str) -> tuple[str, str]:
     """Extract the user name, if any, and the Bearer token or Basic password from an Authorization header."""
     scheme, _, given = authorization.partition(" ")
-    match scheme.lower():
-        case "bearer":
-            return "", given
-        case "basic":
-            try:
-                user, _, password = base64.b64decode(given, validate=True).decode(errors="replace").partition(":")
-            except ValueError:
-                return "", ""
+    if scheme.lower() == "bearer":
+        return "", given
+    if scheme.lower() == "basic":
+        with contextlib.suppress(ValueError):
+            user, _, password = base64.b64decode(given, validate=True).decode(errors="replace").partition(":")
             return user, password
-        case _:
-            return "", ""
+    return "", ""
 
 
 def is_private(listen: ListenAddress) -> bool:

@@ -41,8 +41,9 @@ export function checkedFile(file) {
   return file;
 }
 
-export const Input = ({ label, ...attributes }) => html`
-  <label class="field">${label}<input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${attributes} /></label>`;
+// Names and addresses are no prose, so the browser must not complete or correct them.
+export const Verbatim = (attributes) => html`<input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${attributes} />`;
+export const Input = ({ label, ...attributes }) => html`<label class="field">${label}<${Verbatim} ...${attributes} /></label>`;
 
 function warningsOf({ warning, warnings = [], overrides = [], blocked_by: blocker, ignored = [], ignored_columns: columns = [], ignored_rows: rows = [], ignored_cells: cells = [] }) {
   return [

@@ -1,7 +1,7 @@
 // Forms for subnets, classes, reservations and global settings. The daemon's schema supplies all of their fields.
 
 import { get, withQuery } from "./api.js";
-import { openChange } from "./change.js";
+import { openChange, Verbatim } from "./change.js";
 import { useData } from "./data.js";
 import { plain } from "./format.js";
 import { flat, inheritance, readable } from "./inherited.js";
@@ -48,8 +48,7 @@ function Field({ field, value = "", local, inherited, error }) {
           <option value="">${inherited || `${CHOICES[field.default] ?? field.default} (default)`}</option>
           ${choices.map((choice) => html`<option value=${choice} defaultSelected=${choice === shown}>${CHOICES[choice] ?? choice}</option>`)}
         </select>` : html`
-        <input ...${attributes} defaultValue=${shown} placeholder=${field.required ? "" : inherited || field.default} title=${field.accepts}
-          autocomplete="off" autocapitalize="off" spellcheck=${false} />`}
+        <${Verbatim} ...${attributes} defaultValue=${shown} placeholder=${field.required ? "" : inherited || field.default} title=${field.accepts} />`}
       <p id=${`${id}-help`} class=${problem ? "small invalid" : "small quiet"}>
         <${Prose} text=${problem || (local === undefined ? `${field.help}.${example}` : "Set in this server's own file.")} />
       </p>
@@ -63,10 +62,9 @@ function Options({ field, value = {}, known, suggested, inherited, error }) {
   const rename = (at, name) => setNames([...names.with(at, name), ...(at === names.length - 1 ? [""] : [])]);
   const about = (name) => known.find((each) => each.name === name);
   const input = (name, at, label) => html`
-    <input name=${`${field.name} value`} aria-label=${label} defaultValue=${value[initial[at]] ?? ""}
+    <${Verbatim} name=${`${field.name} value`} aria-label=${label} defaultValue=${value[initial[at]] ?? ""}
       placeholder=${inherited(`${field.name}.${name}`) || about(name)?.accepts || "value"}
-      aria-invalid=${error?.about === `${field.name}.${name}` ? "true" : null}
-      autocomplete="off" autocapitalize="off" spellcheck=${false} />`;
+      aria-invalid=${error?.about === `${field.name}.${name}` ? "true" : null} />`;
   return html`
     ${suggested.map((name, at) => html`
       <input type="hidden" name=${`${field.name} name`} value=${name} />
@@ -76,9 +74,8 @@ function Options({ field, value = {}, known, suggested, inherited, error }) {
       <datalist id=${`known-${field.name}`}>${known.map(({ name, code }) => html`<option value=${name}>option ${code}</option>`)}</datalist>
       ${names.map((name, at) => at >= suggested.length && html`
         <div class="option">
-          <input name=${`${field.name} name`} aria-label=${`Name of entry ${at + 1} in ${field.name}`} list=${`known-${field.name}`}
-            value=${name} placeholder="name or code" onInput=${({ target }) => rename(at, target.value)}
-            autocomplete="off" autocapitalize="off" spellcheck=${false} />
+          <${Verbatim} name=${`${field.name} name`} aria-label=${`Name of entry ${at + 1} in ${field.name}`} list=${`known-${field.name}`}
+            value=${name} placeholder="name or code" onInput=${({ target }) => rename(at, target.value)} />
           ${input(name, at, `Value of ${name || `entry ${at + 1}`} in ${field.name}`)}
         </div>`)}
       <p class="small quiet"><${Prose} text=${`${field.help}.`} /></p>
