@@ -14,7 +14,7 @@
 #define HEAD_OUTWAITS_WORD 2 /* the head declares a witness down only once its own word has run out */
 #define HEAD_NEEDS_WITNESS 3 /* and only while the other witness is active */
 #define VOTE_COVERS_WORD 4   /* a vote reports the renewals that a member which is down can grant on the voter's word */
-#define RESTART_KEEPS_WORD 5 /* after a restart, a node assumes that it has just vouched */
+#define RESTART_KEEPS_WORD 5 /* after a restart, a node assumes that it has just vouched for the live members */
 #define WORD_NEEDS_RECORDS 6 /* a message vouches only once the receiver has the sender's records */
 #define RETURN_NEEDS_HEAD 7  /* a witness that was declared down serves only on the head's word */
 #if defined(WITHOUT) && !WITHOUT
@@ -133,7 +133,7 @@ end:
         node[i].got[0] = 0; node[i].got[1] = 0; node[i].got[2] = 0;
         node[i].given[1] = (i != 1 && RULE(RESTART_KEEPS_WORD) -> VALID : 0);
         node[i].given[2] = (i != 2 && RULE(RESTART_KEEPS_WORD) -> VALID : 0);
-        node[i].owed = (i && node[i].member[other(i)] == DOWN && RULE(RESTART_KEEPS_WORD) -> VALID + LEASE : 0) }
+        node[i].owed = (RULE(RESTART_KEEPS_WORD) -> node[i].owed : 0) } /* from the stored time of the loss */
     od
 }
 

@@ -325,6 +325,38 @@ def test_a_vote_covers_the_renewals_on_the_voters_word(restarts):
     assert address in set(mesh.held().values()) - {roamer.address}
 
 
+def test_a_voter_that_has_learnt_late_of_a_loss_covers_its_word_after_a_restart():
+    mesh, roamer = with_resident()
+    address, roamer.node = roamer.address, 2
+
+    def is_cut(sender, receiver):
+        has_declared = 2 not in live_members(mesh, 0, address)
+        return {sender, receiver} == {0, 2} or (has_declared and 0 in (sender, receiver))
+
+    mesh.cut = is_cut
+    mesh.live(LONG_S)
+    assert (live_members(mesh, 0, address), live_members(mesh, 1, address)) == ({0, 1}, {0, 1, 2})
+    mesh.split(2)
+    while 2 in live_members(mesh, 1, address):
+        mesh.live(1)
+    mesh.run_for(1)
+    mesh.restart(1)
+    crowd(mesh, 0)
+    mesh.live(LONG_S // 2)
+    assert address in set(mesh.held().values()) - {roamer.address}
+
+
+def test_a_voters_restart_long_after_a_loss_freezes_no_address():
+    mesh, device = with_resident()
+    mesh.stopped.add(2)
+    mesh.live(LONG_S // 2)
+    mesh.devices.clear()
+    mesh.run_for(LEASE_S // 2)
+    mesh.restart(1)
+    mesh.run_for(LEASE_S + 20)
+    assert device.address in crowd(mesh, 0)
+
+
 def test_a_witness_that_was_declared_down_serves_only_on_the_heads_word():
     mesh, device = with_resident()
     mesh.split(2)

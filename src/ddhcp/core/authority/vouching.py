@@ -30,6 +30,11 @@ ASK_AFTER_LEASES: Final = 1.5  # more than lies between two replicated renewals,
 ANSWER_S: Final = 60.0  # time to find the head silent, and to ask the other witnesses
 
 
+def _told_by(down: StoredMember) -> float:
+    """Return when the others have learnt that a member is down. One that learns of it later dates the loss anew."""
+    return (down.lost_at or LONG_AGO) + 2 * TRANSIT_S
+
+
 class Vouching(Component):
     """Says until when a witness may serve a block, and from when the others may rely on that."""
 
@@ -108,6 +113,8 @@ class Vouching(Component):
         if replicas.has_active(SELF):  # else no head relies on this node
             sent_until = max(member.failed_at, self._context.started_at) if member.is_unreachable else now
             self._replica_sets.note_vouched_for(replicas, member.address, sent_until)
+            if sent_until > _told_by(replicas.members[member.address]):  # after a restart, only that time is known
+                self._replica_sets.set_state(replicas, member.address, DOWN, sent_until)
 
     def renewals_end_at(self, lease: Lease, replicas: ReplicaSet) -> float:
         """Return when the last renewal ends that a member which is down can have granted on this node's word."""
@@ -130,6 +137,5 @@ class Vouching(Component):
 
         A member that is heard has rejoined if it still stores the block.
         """
-        started_at = self._context.started_at
-        was_down = member.lost_at is not None and max(member.lost_at, replicas.joined_at) < started_at
-        return started_at if was_down and not self._peers.has_heard(member.node) else LONG_AGO
+        was_down = member.lost_at is not None and max(member.lost_at, replicas.joined_at) < self._context.started_at
+        return _told_by(member) if was_down and not self._peers.has_heard(member.node) else LONG_AGO
