@@ -65,7 +65,7 @@ def test_each_deliberate_difference_is_documented() -> None:
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", repeated_after(2, range(4)))
 def test_a_pair_renews_a_relayed_address_of_the_previous_server_by_unicast(seed: int) -> None:
     """The renewal bypasses the relay, and waits both for the partner's answer and for a claim."""
     devices = [Device(f"02:00:00:00:00:0{number}", "MAC", 3) for number in range(5)]

@@ -32,6 +32,8 @@ DASHBOARD = "from ddhcp.daemon.http import service; import importlib.resources a
 DASHBOARD += "print(r.files('ddhcp').joinpath('daemon/http/static/index.html').read_text()[:15])"
 UNIT = "/etc/systemd/system/ddhcp@.service"
 INSTALL = re.findall(r"^.*\buv tool install .*$", PAGE.read_text(), re.MULTILINE)[0]
+# Without the source. Bytecode takes most of an installation's time, and the test of the manual's procedures writes it.
+SHORT_INSTALL = INSTALL.removesuffix(".").replace(" --compile-bytecode", "")
 SOURCES = ("src", "packaging", "setup.py", "pyproject.toml", "README.md", "LICENSE")
 FORMER_INSTALL = "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '.[http,notify]'"  # as 0.15 said
 
@@ -74,6 +76,7 @@ def make_clone(machine: Machine, checkout: Path) -> None:
     origin = machine.path("/root/origin")
     git = ("git", "-C", str(origin), "-c", "user.name=test", "-c", "user.email=test@example.org")
     run("git", "init", str(origin))
+    run(*git, "config", "core.compression", "0")
     releases.extract(releases.LATEST, origin, SOURCES)
     run(*git, "add", ".")
     run(*git, "commit", "-m", "The last release")
@@ -156,7 +159,7 @@ def test_the_package_installs_the_compiled_build_with_http(machine: Machine) -> 
 
 def wheel_command() -> str:
     (wheel,) = (ROOT / "dist").glob("*manylinux*.whl")
-    return f"{INSTALL.removesuffix('.')}{shlex.quote(str(wheel))}"
+    return f"{SHORT_INSTALL}{shlex.quote(str(wheel))}"
 
 
 def test_ddhcp_install_sets_up_the_service(machine: Machine) -> None:
@@ -198,7 +201,7 @@ def test_a_python_behind_a_link_in_a_home_is_refused_with_a_cure_that_works(mach
     """The first installation is from a repository's URL."""
     make_clone(machine, Path("/root/ddhcp"))
     machine.path("/root/python").symlink_to(PYTHON.parents[1])
-    command = f"{INSTALL.removesuffix('.')}git+file:///root/origin"
+    command = f"{SHORT_INSTALL}git+file:///root/origin"
     install(machine, Path("/"), command, UV_PYTHON_SEARCH_PATH="/root/python/bin")
     said = machine.run("sh", "-c", "! /usr/local/bin/ddhcp-install 2>&1")
     assert said.endswith(f"cannot access /root; repeat the installation with --force -p {PYTHON}\n")

@@ -9,6 +9,7 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Reservation, Subnet
 from ddhcp.dhcp import constants as c
+from support.repetitions import repeated_after
 from support.segment import address
 from support.virtual_lan import FIRST_SERVER, mac
 from support.watched_lan import WatchedLan
@@ -142,7 +143,7 @@ def random_policy(rng, held):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("servers", [1, 2])
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", repeated_after(2, range(6)))
 def test_after_any_edit_a_client_has_a_valid_address_after_one_refusal_at_most(servers, seed):
     rng = random.Random(seed)
     lan = WatchedLan(servers, seed=seed)

@@ -10,6 +10,7 @@ from ddhcp.core.policy import Policy, Reservation
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from support.failover_steps import either, health, pair, release
+from support.repetitions import repeated_after
 from support.roaming_helpers import message
 from support.virtual_lan import FIRST_SERVER, LEASE_S, VirtualLan, mac
 
@@ -120,7 +121,7 @@ def test_the_survivor_announces_blocks_that_were_claimed_for_reservations(a, b):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", repeated_after(2, range(4)))
 def test_reserved_leases_are_replicated_although_messages_cross_the_claims_of_their_blocks(seed):
     hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
     lan = VirtualLan(pool=Pool(0x0A000000, 22, 32), policy=reserving(*hosts.items()), seed=seed)

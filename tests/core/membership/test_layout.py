@@ -9,6 +9,7 @@ from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from support.ailing_swarm import AilingLan
+from support.repetitions import repeated_after
 from support.swarm_helpers import message
 from support.virtual_lan import VirtualLan
 from support.virtual_mesh import MESH, VirtualMesh
@@ -151,7 +152,7 @@ def test_a_node_that_joins_in_a_split_gives_no_duplicate_beside_differing_addres
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", repeated_after(3, range(8)))
 def test_a_spare_that_joins_after_a_death_serves_the_dead_nodes_devices(seed):
     mesh = Mesh((1, 1, 1, 1), DECLARED, seed=seed)
     renewing, discovering = mesh.arrive(3, 3, gap_s=5)

@@ -10,6 +10,7 @@ from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import SwarmCodec
+from support.repetitions import repeated_after
 from support.roaming_helpers import SERVER_ID, message, replies_to
 from support.virtual_swarm import VirtualSwarm
 
@@ -109,7 +110,7 @@ def test_neighbours_that_start_together_wait_for_the_routes_to_the_others(silent
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", repeated_after(3, range(8)))
 def test_a_client_that_roams_keeps_its_address_at_a_round_trip_of_500_ms(seed) -> None:
     swarm = VirtualSwarm(6, ROUTER, seed=seed)
     swarm.run_for(60)

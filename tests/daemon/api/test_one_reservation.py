@@ -11,6 +11,7 @@ from ddhcp.daemon.http import devices
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from support.managed_lan6 import ManagedLan6
+from support.repetitions import repeated_after
 from support.virtual_lan import mac
 
 OLD, NEW = (mac(number).hex(":") for number in (1, 2))
@@ -77,7 +78,7 @@ def edit(server, device, way, field, value):
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("seed", range(1, 6))
+@pytest.mark.parametrize("seed", repeated_after(2, range(1, 6)))
 def test_after_any_edits_the_next_ack_agrees_with_the_page(lan, server, seed):
     chance = random.Random(seed)
     device, wanted, steps = OLD, {}, []

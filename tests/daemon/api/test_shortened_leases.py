@@ -14,6 +14,7 @@ from ddhcp.core.state.lease import LEASED, Lease
 from ddhcp.store.periods import HistoryRow
 from ddhcp.swarm.sync import AddressRecord
 from support.managed_lan6 import NAMES, ManagedLan6
+from support.repetitions import repeated_after
 from support.virtual_lan import LEASE_S, VirtualLan, mac
 from support.virtual_mesh import Packet
 
@@ -172,7 +173,7 @@ def reserve(lan):
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", repeated_after(3, range(8)))
 def test_all_lists_have_the_devices_end_after_any_renewals_edits_and_restarts(lan, seed):
     rng = random.Random(seed)
     if seed % 2:

@@ -11,6 +11,7 @@ from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.shared_config import field_merge
 from ddhcp.daemon.shared_config.records import EMPTY, Record, RecordMap, decode, encode
 from support.cluster import PRINTER, Cluster, pass_time
+from support.repetitions import repeated_after
 
 KEY = "subnet 10.0.5.0/24"
 SUBNET = '[[subnet]]\nnetwork = "10.0.5.0/24"\n'
@@ -149,7 +150,8 @@ class Servers:
         raise AssertionError("the servers do not converge")
 
 
-@pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 600), marks=pytest.mark.slow)])
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("seeds", repeated_after(2, [range(40), range(40, 160), range(160, 600)]))
 def test_each_servers_last_edit_of_its_own_fields_holds_in_any_order_of_delivery(seeds: range) -> None:
     for seed in seeds:
         servers = Servers(seed)

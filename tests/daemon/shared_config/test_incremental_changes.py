@@ -31,6 +31,7 @@ from ddhcp.settings import Settings, dhcp, parse
 from ddhcp.testbed.virtual.host import run_inline
 from support.api_host import lease
 from support.cluster import Cluster, pass_time, reserved, restart
+from support.repetitions import repeated_after
 
 LOCAL = """
 class = [{ name = "printers" }]
@@ -112,7 +113,7 @@ def host_index(index: HostIndex) -> object:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", repeated_after(2, range(3)))
 def test_a_change_has_the_result_of_a_full_rebuild(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     rng, node, rebuilder = random.Random(seed), started(tmp_path / "store"), started(None)
     is_incremental: list[bool] = []
