@@ -121,7 +121,7 @@ def test_the_status_names_when_a_spare_block_opens(then, verdict):
     then(mesh)
     opens_at = waits(mesh)["claimed"]
     assert opens_at == explained_at(mesh, address)
-    assert "The remaining blocks of a server that is down are withheld" in str(problems(mesh, 1))
+    assert "The remaining blocks of a missing server are withheld" in str(problems(mesh, 1))
     fill(mesh)
     while mesh.now < opens_at - 3:
         mesh.live(1)

@@ -257,6 +257,14 @@ def test_a_dead_replica_freezes_no_address():
     assert device.address in crowd(mesh, 0)
 
 
+def test_a_replica_that_will_soon_be_dropped_is_shown_with_its_week():
+    mesh, _ = with_resident()
+    mesh.stopped.add(2)
+    mesh.live(2 * LEASE_S + 30)
+    (missing,) = [peer for peer in mesh.nodes[0].inspect.redundancy(mesh.now).peers if peer.state == "unreachable"]
+    assert (missing.sooner, round(missing.ends_s / DAY_S)) == ((), 7)
+
+
 @pytest.mark.parametrize("hears", [False, True], ids=["split", "one way"])
 def test_a_replica_that_is_cut_off_lets_go_of_a_device_that_has_come_over(hears):
     mesh, roamer = with_resident()
