@@ -99,6 +99,7 @@ def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> N
     assert store.is_closed
 
 
+@pytest.mark.interpreted
 def test_the_daemon_exits_when_the_store_writer_dies(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     writer = Writer()
@@ -122,6 +123,7 @@ def test_nothing_is_pending_in_a_new_committer() -> None:
 
 
 @pytest.mark.parametrize(("booted_s", "is_reported"), [(60.0, False), (6000.0, True)])
+@pytest.mark.interpreted
 def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
     booted_s: float, is_reported: bool, tmp_path: Path
 ) -> None:
@@ -139,6 +141,7 @@ def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
 
 
 @pytest.mark.parametrize("is_busy", [True, False])
+@pytest.mark.interpreted
 def test_a_timer_that_was_set_between_two_surveys_runs(is_busy: bool, tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     parts = Parts(

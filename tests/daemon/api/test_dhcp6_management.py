@@ -263,6 +263,7 @@ def test_explain_gives_the_wait_of_a_reserved_prefix_that_a_missing_partner_may_
 
 
 @pytest.mark.parametrize(("state", "has_owner"), [(BlockState.OURS, True), (BlockState.CLAIMING, False)])
+@pytest.mark.interpreted
 def test_explain_in_a_mesh_names_a_blocks_owner_only_after_the_claim(lan, monkeypatch, state, has_owner):
     inspect = lan.nodes[0].inspect
     block_at = inspect.block_at

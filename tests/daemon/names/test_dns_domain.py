@@ -88,6 +88,7 @@ def test_a_dhcpv6_client_is_told_whether_it_is_published(domain: str, flags: int
     assert published(lan).keys() == names
 
 
+@pytest.mark.interpreted
 def test_each_domain_has_a_tag_of_its_own() -> None:
     classes = [SimpleNamespace(profile=Profile(dns_domain=f"d{number}.example")) for number in range(200)]
     assert len(set(domain_tags(classes).values()) - {0}) == 201
