@@ -72,6 +72,14 @@ def test_both_sides_of_a_long_split_fill_up_without_a_duplicate(nodes, island, r
 
 
 @pytest.mark.slow
+def test_the_node_with_the_smallest_share_of_a_small_pool_has_room_in_a_split():
+    mesh = VirtualMesh(5, replace(CONFIG, pool=Pool(0x0A000000, 25, 4), lease_time_s=3600))
+    mesh.arrive(*list(range(5)) * 10, gap_s=2)
+    mesh.live(30)
+    mesh.split(0)
+    assert len(crowd(mesh, 0)) >= 10  # the ring gives it only four blocks, and its ten devices and spares take those
+
+
 def test_nodes_that_restart_in_a_split_keep_their_own_shares():
     def served(*rebooted):
         mesh = VirtualMesh(5, replace(CONFIG, pool=Pool(0x0A000000, 26, 4)))
