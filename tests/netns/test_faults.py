@@ -44,6 +44,10 @@ SHORT_CLAIMS = f"""
 from ddhcp.core.state import context
 context.CLAIM_SLACK_S = {SHORT_SLACK_S}
 """
+SHORT_WEEK = f"""
+from ddhcp.core.state import mesh_terms
+context.WEEK_S = mesh_terms.WEEK_S = {SHORT_CLAIM_S}
+"""
 
 
 class Population:
@@ -262,7 +266,7 @@ def test_exhausting_both_sides_of_a_partition_causes_no_duplicates(
 def test_an_owner_paused_beyond_its_claims_causes_no_duplicates(
     make_site: Callable[..., tuple[Mesh, Population]],
 ) -> None:
-    mesh, population = make_site(*SMALL_POOL, "-o", f"51:4:0.0.0.{SHORT_LEASE_S}", setup=SHORT_CLAIMS)
+    mesh, population = make_site(*SMALL_POOL, "-o", f"51:4:0.0.0.{SHORT_LEASE_S}", setup=SHORT_CLAIMS + SHORT_WEEK)
     at_home = population.arrive(0, 5)
     before = population.serve(at_home)
     with frozen(mesh.nodes[0]):

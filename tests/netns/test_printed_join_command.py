@@ -62,7 +62,7 @@ def test_a_replacement_answers_dns_keeps_the_takeover_rule_and_reports_the_death
     cellar.close()
 
     def alerts():
-        return [x["message"] for x in web.received if "garage" in x["title"] and "unreachable (cellar)" in x["message"]]
+        return [x["message"] for x in web.received if "garage" in x["title"] and "missing (cellar)" in x["message"]]
 
     wait_until(alerts, TIMEOUT_S, "the alert")
     assert alerts()[0].startswith("Known and new devices get addresses.")

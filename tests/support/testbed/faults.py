@@ -109,6 +109,7 @@ def _stepped(_kernels=time.time):
     with open({str(file)!r}) as file:
         return _kernels() + int(file.read())
 time.time = _stepped
+time.time_ns = lambda: int(_stepped() * 1e9)  # dates the log's lines
 """
 
     def step_to(self, error_s: int) -> None:
