@@ -38,6 +38,16 @@ def test_the_export_has_every_period_once(managed_lan, monkeypatch, page_rows):
     assert (len(rows), [row["name"] for row in rows].count("'=cmd")) == (6, 2)
 
 
+def test_the_export_is_synced_page_by_page(managed_lan, monkeypatch):
+    monkeypatch.setattr(query, "PAGE_ROWS", 3)
+    for client in range(1, 5):
+        assert managed_lan.boot(client, at=0)
+    synced = []
+    monkeypatch.setattr("os.fdatasync", synced.append)
+    managed_lan.servers[0].ctl("history", "--csv")
+    assert len(synced) > 1
+
+
 def unix_time(text: str) -> float | None:
     return datetime.fromisoformat(text).timestamp() if text else None
 
