@@ -107,6 +107,8 @@ def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survi
 def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor, has_timer):
     lan = after_unheard_leases(survivor)
     lan.join()
+    if has_timer:
+        lan.reconfigure(peer_down_after_s=2 * LEASE_S + 100)
     lan.run_for(30)
     lan.kill(survivor)
     if not has_timer:

@@ -327,8 +327,7 @@ def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
         lan.stopped.add(a)
     lan.run_for(60)
     served = visit(lan, 5, 15, at=1 - a)
-    assert served[0] == 15
-    assert served[-1] == (0 if mode == NEVER else 15)  # with "never", a client may have changed sides
+    assert (served[0], served[-1]) == (15, 15)  # it reuses the addresses that it has leased alone
 
 
 @pytest.mark.slow
