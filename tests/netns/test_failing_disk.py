@@ -26,6 +26,7 @@ from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.core.effects import SavePast
 from ddhcp.core.records import StoredPast
 from ddhcp.ctl.connection import CtlError, ask
+from ddhcp.store.connection import PAGE_BYTES
 from ddhcp.system.clock import boot_time
 from ddhcp.testbed.waiting import wait_until
 from support.stores import committed
@@ -101,6 +102,13 @@ def fill(disk: Path) -> Path:
     return filler
 
 
+def fill_behind_the_log(disk: Path) -> Path:
+    """Like :func:`fill`, but first empty the write-ahead log, whose space the next commits would reuse."""
+    with contextlib.closing(sqlite3.connect(disk / "leases.sqlite")) as db:
+        assert db.execute("pragma wal_checkpoint(truncate)").fetchone() == (0, 0, 0)
+    return fill(disk)
+
+
 def keep_trying(clients: Load, until: Callable[[], bool], what: str) -> None:
     def has_happened() -> bool:
         clients.run(boot_time() + FAILING_S)
@@ -142,7 +150,7 @@ def reader(site: Site) -> Iterator[None]:
 @pytest.mark.slow
 @pytest.mark.usefixtures("reader")
 def test_the_daemon_recovers_from_a_full_disk(site: Site) -> None:
-    filler = fill(site.disk)
+    filler = fill_behind_the_log(site.disk)
     assert b'"disk-nearly-full"' in b"".join(
         ask(site.disk / "ctl", Request(Command.JSON, arguments={"command": "status"}))
     )
@@ -155,7 +163,7 @@ def test_the_daemon_recovers_from_a_full_disk(site: Site) -> None:
 @pytest.mark.usefixtures("reader")
 @pytest.mark.slow  # remounting needs real root
 def test_the_daemon_recovers_from_a_read_only_disk(site: Site) -> None:
-    filler = fill(site.disk)
+    filler = fill_behind_the_log(site.disk)
     assert_degraded(site)
     remount = ["mount", "-o", "remount,ro", str(site.disk)]
     wait_until(lambda: subprocess.run(remount, capture_output=True).returncode == 0, PATIENCE_S, "a read-only disk")
@@ -248,8 +256,8 @@ def test_the_status_says_what_a_damaged_history_has_lost(disk: Path) -> None:
     with contextlib.closing(sqlite3.connect(path)) as db:
         (page,) = db.execute("select rootpage from sqlite_schema where name = 'past'").fetchone()
     with open(path, "r+b") as file:
-        file.seek((page - 1) * 4096)
-        file.write(bytes(4096))
+        file.seek((page - 1) * PAGE_BYTES)
+        file.write(bytes(PAGE_BYTES))
     with realms(), daemon(disk, "-L", "-s", "40"):
         wait_until(lambda: is_up(disk / "ctl"), PATIENCE_S, "the daemon")
         ctl = [Path(sys.executable).with_name("ddhcpctl"), "-C", disk / "ctl", "status", "--json"]
