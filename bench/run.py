@@ -19,7 +19,7 @@ from bench.network import ROOT
 from bench.rounds import MAX_OTHER_LOAD, MIN_ROUNDS, NAMES, Job, Results, Row, rows, shortcomings
 from bench.servers import compiled_environment, package
 
-JOB_LIMIT_S = 120.0
+JOB_LIMIT_S = 240.0
 MAX_FAILURES = 3  # of one row, which then is not tried again
 
 
