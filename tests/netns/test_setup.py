@@ -366,8 +366,10 @@ def test_the_advice_of_key_generate_keeps_a_running_pair_together(switch: Switch
 @pytest.mark.repetition
 def test_a_later_run_adds_the_dashboard_under_the_servers_name(switch: Switch) -> None:
     host = switch.host("attic", FIRST)
-    host.run("mkdir /run/bare; cat > /run/bare/sitecustomize.py", given="import sys; sys.modules['uvicorn'] = None")
-    assert "ddhcp init --http" in host.run("PYTHONPATH=/run/bare:$PYTHONPATH ddhcp init --domain lan").stderr
+    host.run("ddhcp init --domain lan")
+    host.run("sed -i '/^http[.]/d' /etc/ddhcp/lan.toml")
+    host.run(f"ddhcpctl drain; {AWAIT_EXIT}; ddhcp -d -F /etc/ddhcp/lan.toml")
+    assert "ddhcp init --http" in host.run("ddhcp init 2>&1").stdout
     added = host.run("ddhcp init --http")
     assert "Not applied" not in added.stderr
     (token,) = re.findall(rf"http://{FIRST}:8067/#token=(\w+)", added.stdout)

@@ -64,7 +64,7 @@ def test_a_restarted_node_does_not_claim_the_share_of_an_unreachable_peer(
 ) -> None:
     """The node wants all four blocks, and cannot tell a dead peer from a partition."""
     mesh = make_mesh(2)
-    pool = ("-L", "-t", "2", "-b", "2", "-N", "10.0.0.0/28", "-o", "51:4:0.0.0.120")
+    pool = ("-L", "-t", "2", "-b", "2", "-N", "10.0.0.0/28", "-o", "51:4:0.0.0.20")  # a refresh in 40 s at most
     store = tmp_path / "leases.sqlite"
 
     def is_known() -> bool:

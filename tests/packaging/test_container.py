@@ -179,6 +179,6 @@ def test_variables_set_up_a_pair_that_is_rotated_corrected_and_restored(switch: 
     second.run(destroy)
     assert "Service    the container" in from_the_manual(first, "init --from")
     bring_up(first, "")
-    assert switch.lease(clients)
+    assert switch.lease(clients[:8])  # the backup lacks the others, whose leases may be the missing partner's
     assert not any(map(has_lost_lease, clients))
     assert len({client.address & 255 for client in clients} & set(range(30, 110))) == len(clients)
