@@ -285,6 +285,21 @@ def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_l
 
 
 @pytest.mark.slow
+def test_a_server_that_returns_with_the_time_of_its_power_cut_invents_no_ack(site):
+    lan = site(2, HOUR_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(10)
+    lan.crash(0)
+    lan.run_for(30)
+    lan.declare_down(0, at=1)
+    lan.run_for(NIGHT_S)
+    lan.power_on(0, -NIGHT_S)
+    lan.start(0)
+    lan.set_clock(0)
+    lan.run_for(30)
+    assert lan.periods(0, 1, fields=("began_at",)) == [pytest.approx(came_at, abs=3)]
+
+
 def test_an_older_ack_does_not_end_a_lease_that_was_renewed_in_a_cut_before_a_crash(site):
     lan = site(2, HOUR_S)
     lan.lease(1, at=1)

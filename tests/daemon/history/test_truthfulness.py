@@ -345,3 +345,9 @@ def test_each_servers_history_matches_what_the_devices_were_told(number, tmp_pat
 @pytest.mark.parametrize("number", repeated_after(1, range(20, 40)))
 def test_the_history_stays_true_for_days(number, tmp_path, monkeypatch):
     play(1000 * int(SEED) + number, tmp_path, monkeypatch, 36 * HOUR_S)
+
+
+@pytest.mark.slow
+@pytest.mark.repetition
+def test_a_partners_grant_before_its_crash_does_not_hide_a_later_and_shorter_one(tmp_path, monkeypatch):
+    play(4711038, tmp_path, monkeypatch, 28 * HOUR_S)
