@@ -753,6 +753,25 @@ def test_a_new_server_does_not_take_the_bearer_of_a_shortened_lease_for_its_gran
     assert lan.periods(1, 1, fields=("node",)) == [None]
 
 
+@pytest.mark.parametrize(("began_at", "until"), [(100.04, 900), (50, 100.04)])
+def test_a_period_of_under_a_second_does_not_end_one_that_a_peer_has_heard_in_that_second(began_at, until):
+    rows = [HistoryRow(1, b"m", min(100, began_at - 1e-3), 100, 900), HistoryRow(1, b"m", began_at, 100.04, 100.04)]
+    assert [row.until for row in combined(rows)] == [until]
+
+
+@pytest.mark.parametrize("later_s", [0, 60])
+def test_a_shortened_lease_does_not_end_a_period_that_knows_a_later_ack(site, later_s):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.set_lease_time(LEASE_S)
+    lan.run_for(300)
+    renewed_at = lan.prolong(1)
+    lan.run_for(2 * LEASE_S)
+    row = HistoryRow(lan.held[1], mac(1), came_at, renewed_at + later_s, renewed_at + DAY_S)
+    daemon, _ = lan._enter(0)
+    assert (daemon.recorder.with_shortened_end(row) == row) == bool(later_s)
+
+
 def test_an_entry_that_names_no_server_does_not_hide_one():
     rows = [HistoryRow(1, b"m", 0, 0, 99, node=b"attic"), HistoryRow(1, b"m", 9, 9, 99, node=UNKNOWN_NODE)]
     assert combined(rows)[0].node == b"attic"
