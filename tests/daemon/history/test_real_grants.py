@@ -284,7 +284,6 @@ def test_a_shortened_lease_that_was_renewed_beyond_a_cut_does_not_end_with_its_l
     assert ends_at - 3 <= ended_at <= ends_at + HOUR_S + 3
 
 
-@pytest.mark.slow
 def test_a_server_that_returns_with_the_time_of_its_power_cut_invents_no_ack(site):
     lan = site(2, HOUR_S)
     came_at = lan.lease(1, at=0)
@@ -300,6 +299,7 @@ def test_a_server_that_returns_with_the_time_of_its_power_cut_invents_no_ack(sit
     assert lan.periods(0, 1, fields=("began_at",)) == [pytest.approx(came_at, abs=3)]
 
 
+@pytest.mark.slow
 def test_an_older_ack_does_not_end_a_lease_that_was_renewed_in_a_cut_before_a_crash(site):
     lan = site(2, HOUR_S)
     lan.lease(1, at=1)
