@@ -201,7 +201,7 @@ def test_the_api_shows_every_field() -> None:
     assert {name for name in NAMES if shown(replace(full, **{name: getattr(blank, name)})) == shown(full)} == NOT_SHOWN
 
 
-def test_a_request_asks_version_0_14_for_details() -> None:
+def test_a_request_keeps_its_wire_format() -> None:
     assert messages.write(messages.ClientsRequest(1, 0)) == b"\1\0\0\0\1\0\0\0\0\1"
 
 

@@ -1,4 +1,4 @@
-"""A server before version 0.15 is treated as 0.15, and one finding says to upgrade it."""
+"""A server before version 0.15 is treated as any other, and one finding says to upgrade it."""
 
 from dataclasses import replace
 
@@ -11,7 +11,7 @@ from support.cluster import KEYED, NAMES, Cluster
 def test_a_server_before_0_15_is_named(version: str) -> None:
     text = Cluster(replace(KEYED, software=f"ddhcp {version}")).problems(0)["outdated-server"]
     assert [name in text for name in NAMES] == [False, True, True]
-    assert text.endswith("Upgrade it to 0.15 first.")
+    assert text.endswith("Upgrade it.")
 
 
 @pytest.mark.parametrize("software", ["ddhcp 0.15.0", "ddhcp 0.100.0", "ddhcp 1.0.0", ""])

@@ -6,5 +6,5 @@
 * ``losses.py`` gives a store without a ledger one, from the rows of its peers.
 * ``period_columns.py`` lets a lease's row hold its period of the history.
 * ``open_periods.py`` gives the history's open periods an end.
-* ``hosts.py`` reads the reservations of version 0.2, which the daemon moves to the shared configuration.
+* ``hosts.py`` reads the reservations in a lease store, which the daemon moves to the shared configuration.
 """

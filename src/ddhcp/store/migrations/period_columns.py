@@ -1,6 +1,6 @@
 """Give the lease table its columns for running periods.
 
-The format keeps its number, since version 0.15 can use a store that has them.
+The format keeps its number, so the columns themselves show whether this is done.
 """
 
 import sqlite3
