@@ -136,7 +136,7 @@ RUN_INSTEAD = {
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
     "ddhcp-sim --family full --seeds 20 --json /tmp/old": "ddhcp-sim --family full --seeds 2 --json $WORK/old",
     "ddhcp-sim --family full --seeds 20 --compare /tmp/old": "ddhcp-sim --family full --seeds 2 --compare $WORK/old",
-    "ddhcp-sim --older ../ddhcp-0.15": "PYTHONPATH= ddhcp-sim --older .",
+    "ddhcp-sim --older ../ddhcp-0.16": "PYTHONPATH= ddhcp-sim --older .",
     "ddhcp-sim --scenario all": "ddhcp-sim --scenario S1",
     # Disabling a safety mechanism is expected to fail.
     "ddhcp-sim --seeds 50 --without promise": "! ddhcp-sim --seeds 2 --without promise",

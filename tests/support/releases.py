@@ -23,6 +23,7 @@ COMMITS = {
     "0.13.0": "057f641e",
     "0.14.0": "6f751358",
     "0.15.0": "85f285f1",
+    "0.16.0": "72f5fc1a",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
