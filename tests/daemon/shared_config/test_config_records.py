@@ -38,6 +38,13 @@ def test_nodes_converge(steps: list[tuple[int, str, str | None, bool]], rng: ran
     assert nodes[0].differing(nodes[1].digests) == []
 
 
+def test_nodes_agree_on_the_loser_of_which_each_has_seen_another_edit_of_one_second() -> None:
+    winner, first = edit(EMPTY, 0, at=20, a="0"), edit(EMPTY, 1, at=10, a="1")
+    one, other = pull(first, winner), pull(edit(first, 1, at=10, a="2"), winner)
+    for merged in (pull(one, other), pull(other, one)):
+        assert [loser.value for _, loser in merged.conflicts] == ["2"]
+
+
 def test_successive_edits_win_despite_a_slow_clock_and_are_no_conflict() -> None:
     first = edit(EMPTY, 2, at=1000, a="1")
     third = edit(edit(first, 1, at=5, a="2"), 0, at=6, a="3")
