@@ -5,7 +5,7 @@ from ddhcp.daemon.health.waits import SUBJECTS
 
 _NEW_CLIENTS = {
     partners.TOGETHER: "this server's free addresses",
-    partners.AFTER_STOP: "all free addresses but the few that the partner kept",
+    partners.AFTER_STOP: "all free addresses but the few that the partner took along",
     partners.AFTER_DECLARATION: "all free addresses, after a wait",
 }
 

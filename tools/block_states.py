@@ -8,7 +8,7 @@ _MEANINGS = {
     BlockState.FREE: "unclaimed, as far as this node knows",
     BlockState.TENTATIVE: "another node is inquiring; avoided for t, or longer if that node falls silent",
     BlockState.CLAIMED: "announced by another node",
-    BlockState.CLAIMING: "this node is inquiring; leases from its expired claim are kept",
+    BlockState.CLAIMING: "this node is inquiring; leases from its expired claim remain",
     BlockState.OURS: "announced by this node",
     BlockState.BLOCKED: "contains no address that can be leased",
     BlockState.ORPHAN: "the claim has expired, but leases may still run",

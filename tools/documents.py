@@ -23,6 +23,7 @@ from ddhcp.daemon.cli import build_parser
 from ddhcp.daemon.health.findings import CHECK_FINDINGS, FAILING, STATUS_FINDINGS, FindingType
 from ddhcp.daemon.http.metric_catalogue import GROUPS, MetricType
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS, LogEvent
+from ddhcp.daemon.logs.event_log import MAX_LINES_PER_EVENT, WINDOW_S
 from ddhcp.settings.render import example, reference
 
 _EVENTS_HEAD = (
@@ -31,8 +32,13 @@ _EVENTS_HEAD = (
     "an\n"
     "object with the keys `time`, `level`, `event` and the fields. The systemd journal can be filtered by field:\n"
     "`journalctl DDHCP_EVENT=lease-refused DDHCP_MAC=02:00:5E:10:00:01`.\n\n"
-    "Event and field names are stable. Text from the network is escaped. Each event is limited to 50 lines in 10\n"
-    "seconds. Lists are truncated to 1000 items, and `left_out` counts the rest.\n\n"
+    "Event and field names are stable. Text from the network is escaped. Lists are truncated to 1000 items, and\n"
+    "`left_out` counts the rest.\n\n"
+    f"So that a flood cannot fill the disk, each event is limited to {MAX_LINES_PER_EVENT} lines in {WINDOW_S:g} "
+    "seconds.\n"
+    f"**Beyond {MAX_LINES_PER_EVENT / WINDOW_S:g} leases a second, the log therefore drops `lease-granted` lines.** "
+    "To know who had an\n"
+    "address, use the [lease history](ddhcpctl.md#lease-history).\n\n"
 )
 _LEVELS = {logging.ERROR: "error", logging.WARNING: "warning", logging.INFO: "info", logging.DEBUG: "debug"}
 ROOT = Path(__file__).resolve().parent.parent

@@ -7,7 +7,7 @@ from support.models import check, counterexample, rules_of
 pytestmark = pytest.mark.slow
 
 
-def test_a_head_reuses_no_address_that_a_silent_witness_may_renew() -> None:
+def test_a_head_reuses_no_address_that_a_silent_follower_may_renew() -> None:
     result = check("vouching", "-O1")
     assert result.returncode == 0, result.stdout + result.stderr
 

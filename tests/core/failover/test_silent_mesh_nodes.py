@@ -240,7 +240,7 @@ def test_a_node_that_joins_the_survivor_of_two_costs_no_device_its_address():
     assert (mesh.held(), live_members(mesh, 1, address)) == ({device.number: address}, {0, 1, 2})
 
 
-def test_the_witnesses_of_a_dead_head_keep_their_right_without_any_renewal():
+def test_the_followers_of_a_dead_head_keep_their_right_without_any_renewal():
     mesh, device = with_resident()
     mesh.devices.clear()
     mesh.stopped.add(0)
@@ -294,7 +294,7 @@ def test_a_head_outwaits_its_word():
     assert (live_members(mesh, 0, device.address), state(mesh, 2, device.address)) == ({0, 1}, "lapsed")
 
 
-def test_a_head_that_is_alone_ends_no_lease_that_its_witnesses_know():
+def test_a_head_that_is_alone_ends_no_lease_that_its_followers_know():
     mesh, roamer = with_resident()
     address, roamer.node = roamer.address, 1
     mesh.split(0)
@@ -373,7 +373,7 @@ def test_a_voters_restart_long_after_a_loss_freezes_no_address():
     assert device.address in crowd(mesh, 0)
 
 
-def test_a_witness_that_was_declared_down_serves_only_on_the_heads_word():
+def test_a_follower_that_was_declared_down_serves_only_on_the_heads_word():
     mesh, device = with_resident()
     mesh.split(2)
     mesh.live(LONG_S)
@@ -385,7 +385,7 @@ def test_a_witness_that_was_declared_down_serves_only_on_the_heads_word():
     assert state(mesh, 2, device.address) == "normal"
 
 
-def test_a_witness_that_is_heard_again_is_not_due_to_be_declared_down():
+def test_a_follower_that_is_heard_again_is_not_due_to_be_declared_down():
     mesh, device = with_resident()
     mesh.split(2)
     mesh.live(LONG_S)
@@ -398,18 +398,18 @@ def test_a_witness_that_is_heard_again_is_not_due_to_be_declared_down():
     assert components.selector._vouching.down_at(components.replica_sets.at(device.address), silent) > mesh.now
 
 
-def test_an_invitation_across_the_split_does_not_stop_the_witnesses():
+def test_an_invitation_across_the_split_does_not_stop_the_followers():
     mesh, roamer = with_resident(4)
     address = roamer.address
-    witnesses = mesh.storing(address)[1:]
-    roamer.node = witnesses[0]
-    mesh.split(*witnesses)
-    mesh.nodes[witnesses[0]]._components.replica_sets.invite(
-        mesh.nodes[witnesses[0]]._components.replica_sets.at(address), mesh.addresses[6 - sum(witnesses)]
+    followers = mesh.storing(address)[1:]
+    roamer.node = followers[0]
+    mesh.split(*followers)
+    mesh.nodes[followers[0]]._components.replica_sets.invite(
+        mesh.nodes[followers[0]]._components.replica_sets.at(address), mesh.addresses[6 - sum(followers)]
     )
     mesh.live(LONG_S)
     assert mesh.held() == {roamer.number: address}
-    assert [state(mesh, node, address) for node in witnesses] == ["normal"] * 2
+    assert [state(mesh, node, address) for node in followers] == ["normal"] * 2
 
 
 # --- two proposers ----------------------------------------------------------------------------------

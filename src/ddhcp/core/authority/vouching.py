@@ -3,13 +3,13 @@
 A silent mesh node may be an island that still serves, so it keeps its blocks for a week. If it also kept its vote on
 the leases that it merely stores, one dead node would freeze the expired addresses of many others.
 
-A replica set's *head* is its first member in the order of precedence, and the other members are *witnesses*. A member
-*vouches* for another by sending it the block's records, which it does only while that member answers. A witness serves
-the block for 1.5 lease times and a minute after the head has vouched for it, or after all other witnesses have. So the
-witnesses of a dead head go on together, and a sole witness goes on alone. In return, a head that reaches one active
-witness may declare a silent one down: neither of the two vouches for that node any longer.
+A replica set's *head* is its first member in the order of precedence, and the other members are *followers*. A member
+*vouches* for another by sending it the block's records, which it does only while that member answers. A follower serves
+the block for 1.5 lease times and a minute after the head has vouched for it, or after all other followers have. So the
+followers of a dead head go on together, and a sole follower goes on alone. In return, a head that reaches one active
+follower may declare a silent one down: neither of the two vouches for that node any longer.
 
-Example: A is the head, and B and C are its witnesses. If C is cut off, C stops serving after that time, and A
+Example: A is the head, and B and C are its followers. If C is cut off, C stops serving after that time, and A
 goes on with B. If A is cut off, both sides renew the leases that all three know, and neither ends them.
 """
 
@@ -26,8 +26,8 @@ from ..state.lease import SELF, Lease
 from ..state.replica_sets import DOWN, JOINING, ReplicaSet
 from ..state.terms import with_margin_s
 
-ASK_AFTER_LEASES: Final = 1.5  # more than lies between two replicated renewals, so that a witness seldom has to ask
-ANSWER_S: Final = 60.0  # time to find the head silent, and to ask the other witnesses
+ASK_AFTER_LEASES: Final = 1.5  # more than lies between two replicated renewals, so that a follower seldom has to ask
+ANSWER_S: Final = 60.0  # time to find the head silent, and to ask the other followers
 
 
 def _told_by(down: StoredMember) -> float:
@@ -36,7 +36,7 @@ def _told_by(down: StoredMember) -> float:
 
 
 class Vouching(Component):
-    """Says until when a witness may serve a block, and from when the others may rely on that."""
+    """Says until when a follower may serve a block, and from when the others may rely on that."""
 
     def _valid_s(self, member: Peer, index: BlockIndex) -> float:
         """Return how long a member's word lasts. Both nodes go by the lease time at their last contact."""
@@ -47,7 +47,7 @@ class Vouching(Component):
         return at + self._valid_s(member, replicas.index) - self._context.absence.missed_since(at)
 
     def _head_above(self, replicas: ReplicaSet) -> Peer | None:
-        """Return the head of a set in which this node is a witness, and depends on vouching."""
+        """Return the head of a set in which this node is a follower, and depends on vouching."""
         if replicas.founder == SELF or not replicas.epoch or self._peers.are_all_partners():
             return None
         head = self._replica_sets.head(replicas)
@@ -59,10 +59,10 @@ class Vouching(Component):
             return self._word_ends_at(head, replicas)  # it was declared down, so the head may not await its vote
         # A node that has never answered this node's invitation is not active, so the head cannot go on with it.
         others = [peer for peer in replicas.peers if peer is not head and peer.address not in replicas.invited]
-        by_witnesses = min([self._word_ends_at(peer, replicas) for peer in others], default=math.inf)
-        return max(self._word_ends_at(head, replicas), by_witnesses)
+        by_followers = min([self._word_ends_at(peer, replicas) for peer in others], default=math.inf)
+        return max(self._word_ends_at(head, replicas), by_followers)
 
-    # --- as a witness -------------------------------------------------------------------------------
+    # --- as a follower ------------------------------------------------------------------------------
 
     def has_lapsed(self, replicas: ReplicaSet, now: float) -> bool:
         """Return whether the head may have gone on without this node."""
@@ -100,8 +100,8 @@ class Vouching(Component):
         if not silent.is_unreachable or not replicas.epoch or not self._context.waits_a_week_for(silent):
             return math.inf
         if self._replica_sets.head(replicas) is None:
-            has_witness = any(replicas.has_active(x.address) and not x.is_unreachable for x in replicas.peers)
-            may_declare = has_witness and replicas.has_active(SELF)
+            has_follower = any(replicas.has_active(x.address) and not x.is_unreachable for x in replicas.peers)
+            may_declare = has_follower and replicas.has_active(SELF)
         else:
             may_declare = silent.address in replicas.invited
         # A node that is heard again, but has yet to answer, would be declared down and invited in a loop.
