@@ -258,7 +258,7 @@ kill-test: venv-dev ## kill the daemon under load, KILLS=1000 times, and check t
 
 EXAMPLES ?= 20000
 fuzz: venv-dev ## fuzz the parsers and the core with a fresh seed (EXAMPLES=200000 for longer, PYTEST_ARGS="-k dhcp6")
-	@DDHCP_FUZZ_EXAMPLES=$(EXAMPLES) DDHCP_SEED=$(FRESH_SEED) $(PYTEST) -n $(JOBS) tests/fuzz $(PYTEST_ARGS)
+	@DDHCP_FUZZ_EXAMPLES=$(EXAMPLES) DDHCP_SEED=$(FRESH_SEED) $(PYTEST) -n $(JOBS) tests/fuzz --patience=0 $(PYTEST_ARGS)
 
 MUTATION_ARGS ?=
 mutation: venv-dev $(VENV)/mutation.stamp ## plant small bugs, and list those that no test finds (MUTATION_ARGS="outbox store")

@@ -18,6 +18,7 @@ from ddhcp.testbed.links import Netlink
 from support.testbed.mesh import Mesh
 
 pytest_plugins = [
+    "support.hang_guard",
     "support.levels",
     "support.prerequisites",
     "support.repetitions",

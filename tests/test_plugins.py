@@ -1,4 +1,4 @@
-"""The plugins that choose the tests of a level, list their times, and find leaked threads."""
+"""The plugins that choose the tests of a level, list their times, find leaked threads, and end tests that hang."""
 
 import os
 import re
@@ -41,13 +41,24 @@ import subprocess, sys
 def test_idle(): pass
 def test_busy(): subprocess.run([sys.executable, "-c", "import time\\nwhile time.process_time() < 0.25: pass"])
 """
+HANGS = """
+import itertools, threading, pytest, support.hang_guard
+support.hang_guard.QUICK_S = 1
+@pytest.mark.slow
+def test_waits(): threading.Event().wait(1.5)
+def test_waits_for_ever(): threading.Event().wait()
+def test_computes_outside_python(): sum(itertools.repeat(0))
+@pytest.mark.slow
+def test_follows(): pass
+"""
 
 
 def run(directory: Path, sample: str, plugin: str, *arguments: str, **variables: str) -> str:
     (directory / "test_sample.py").write_text(sample)
     environment = os.environ | variables | {"PYTHONPATH": str(Path(__file__).parent)}
     command = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-rA", "-p", plugin, *arguments]
-    return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False).stdout
+    result = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)
+    return result.stdout + result.stderr
 
 
 @pytest.mark.parametrize(
@@ -69,3 +80,10 @@ def test_the_time_of_a_test_in_a_worker_includes_its_children(tmp_path: Path) ->
     times = {name: float(cpu_s) for cpu_s, name in re.findall(r"(\S+) s CPU .*::(\w+)", output)}
     assert list(times) == ["test_busy", "test_idle"]
     assert times["test_busy"] > 0.2
+
+
+def test_a_test_that_hangs_fails_and_the_others_go_on(tmp_path: Path) -> None:
+    output = run(tmp_path, HANGS, "support.hang_guard", "-p", "xdist", "-n", "1")
+    assert re.findall(r"^PASSED \S+::test_(\w+)", output, re.MULTILINE) == ["waits", "follows"]
+    assert re.findall(r"^FAILED \S+::test_(\w+)", output, re.MULTILINE) == ["waits_for_ever", "computes_outside_python"]
+    assert re.search(r"test_sample.py\", line \d+ in test_waits_for_ever", output)
