@@ -16,7 +16,7 @@ import pytest
 from ddhcp.core.effects import ForgetLease, SaveBlock, SaveLease, SendMulticast
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.store.committer import Batch, Committer
-from ddhcp.store.database import SqliteStore
+from ddhcp.store.database import Handover, SqliteStore
 from ddhcp.store.writer import Writer, WriterThread, make_writer
 from ddhcp.system.clock import boot_time
 from ddhcp.system.syscalls import pidfd_open
@@ -223,6 +223,25 @@ def test_the_writer_dies_with_the_daemon_and_inherits_no_lock_or_pipe(tmp_path: 
         ready, _, _ = select.select([ended], [], [], TIMEOUT_S)
         assert ready
         os.close(ended)
+
+
+def test_inherited_code_that_writes_to_its_descriptor_cannot_reach_the_store(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Python's support for perf writes to a file that it opens right after a fork."""
+    path, take_over = tmp_path / "leases.sqlite", SqliteStore.from_handover
+    with (tmp_path / "map").open("wb") as file:
+
+        def open_store(handover: Handover) -> SqliteStore:
+            store = take_over(handover)
+            os.write(file.fileno(), b"a function's name")
+            return store
+
+        monkeypatch.setattr(SqliteStore, "from_handover", open_store)
+        committer = committing_to(path, Writer)
+    committer.put([SaveLease(lease(1))], [send(1)])
+    committer.close()
+    assert addresses(path) == {1}
 
 
 def children(pid: int | None = None) -> set[int]:
