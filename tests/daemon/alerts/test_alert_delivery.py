@@ -2,6 +2,7 @@
 
 import socket
 import ssl
+import subprocess
 from contextlib import closing
 from urllib.parse import quote
 
@@ -165,7 +166,13 @@ def test_mail_and_chat_over_tls_trust_what_the_system_trusts(isolated, tmp_path,
         assert deliver([unverified, *jobs]) == ["", *["the server's certificate is not trusted"] * len(jobs)]
         monkeypatch.setenv("SSL_CERT_FILE", authority)
         assert deliver(jobs) == list(expected.values())
-    assert [each["subject"] for each in mail.received] == ["unverified", MESSAGE.title]
+        # On Debian, the Python that uv fetches finds no file of authorities, but only their folder.
+        digest = subprocess.check_output(["openssl", "x509", "-noout", "-hash", "-in", authority], text=True).strip()
+        (tmp_path / f"{digest}.0").symlink_to(authority)
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "missing"))
+        monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
+        assert deliver([jobs[0], jobs[4]]) == ["", ""]
+    assert [each["subject"] for each in mail.received] == ["unverified", MESSAGE.title, MESSAGE.title]
     posted = {each["path"]: each for each in web.received}
     assert posted["/hook"]["title"] == posted["/"]["title"] == MESSAGE.title
     assert MESSAGE.title in posted["/hooks/token"]["text"]
