@@ -102,7 +102,7 @@ def test_history_and_alert_urls_are_copied(lan):
     assert not silent
     assert {each.mac for each in found[partner]} == {rows[0].mac}
     reload(lan.servers[1], "alerts.share-urls = true")
-    cellar.secrets.lines = lambda: noise(100)
+    cellar.secrets.lines = lambda peer: noise(100)
     token = result_of(lan, attic.secrets.fetch([partner], lan.now))[partner]
     assert decrypt(token.decode(), lan.nodes[0].config.keys.signing) == noise(100)
 

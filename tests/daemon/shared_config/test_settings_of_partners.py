@@ -13,10 +13,12 @@ from ddhcp.daemon.cluster.secrets import decrypt
 from ddhcp.daemon.shared_config.entries import SCALARS
 from ddhcp.settings import parse, schema, scopes
 from ddhcp.swarm import Key, KeyRing
+from support.cluster import Cluster, command
 from support.managed_lan6 import ManagedLan6
 
 HTTP = 'http.listen = "127.0.0.1:8067"\n'
 DDNS = 'ddns.servers = "127.0.0.1"\n'
+STRANGER = bytes.fromhex("fe80") + bytes(13) + b"\x99"
 NEVER = 'failover.peer-down-after = "never"\n'
 
 
@@ -161,3 +163,43 @@ def test_alert_urls_travel_only_encrypted_and_with_consent(lan, settings, is_giv
         assert decrypt(server["alert_urls"], cellar.node.config.keys.signing) == (urls if is_given else [])
         assert decrypt(server["alert_urls"], Key.derive(b"another swarm's key")) == []
         assert b"SECRET" not in base64.urlsafe_b64decode(server["alert_urls"])
+
+
+URL, KEY, TOKEN = "json://127.0.0.1/", "ddns.key-file=hmac-sha256:ddns:c2VjcmV0", "http.read-token-file=monitor secret"
+
+
+def give_secrets(server, settings):
+    reload(server, JOINED + settings)
+    server.api.health.alerts = SimpleNamespace(urls=[URL], findings=list)
+    server.api.health.tsig_key = KEY.partition("=")[2]
+    server.api.health.tokens = lambda: {schema.HTTP_READ_TOKEN_FILE: {"secret": "monitor"}}
+
+
+def fetched(setup, node):
+    return [line for each in setup["servers"] for line in decrypt(each["alert_urls"], node.config.keys.signing)]
+
+
+def test_a_partner_gets_every_secret_and_a_replacement_too(lan):
+    attic, cellar = lan.servers
+    give_secrets(attic, DDNS)
+    assert fetched(cellar.ask("partner-setup", alert_urls=True), cellar.node) == [URL, KEY, TOKEN]
+    assert attic.api.health.secrets(STRANGER) == [URL, KEY, TOKEN]
+
+
+@pytest.mark.interpreted
+def test_a_pair_in_a_mesh_keeps_its_secrets_from_other_places(lan, monkeypatch):
+    attic, cellar = lan.servers
+    give_secrets(attic, DDNS)
+    monkeypatch.setattr(type(attic.node.inspect), "shares_pool", True)
+    assert attic.api.health.secrets(cellar.node.inspect.address) == [URL, KEY, TOKEN]
+    assert attic.api.health.secrets(STRANGER) == [URL]
+
+
+@pytest.mark.parametrize(("own", "expected"), [("", [URL, KEY]), (DDNS, [URL])])
+def test_a_mesh_node_gives_no_token_and_no_key_for_the_name_server_of_its_own_file(own, expected):
+    """Any member can share a name server, so that must not unlock the key of another."""
+    mesh = Cluster()
+    giver, taker, _ = mesh.hosts
+    command(mesh, taker, "config-set", values={"ddns.servers": "127.0.0.1"})
+    give_secrets(giver, own)
+    assert fetched(command(mesh, taker, "partner-setup", alert_urls=True), taker.node) == expected

@@ -65,13 +65,13 @@ def _fernet_key(key: Key) -> bytes:
 class SecretExchange:
     """Fetches the secrets of peers, and answers their requests.
 
-    The daemon sets ``lines``, a function that returns this server's secrets.
+    The daemon sets ``lines``, a function that returns the secrets that a peer may have.
     """
 
     def __init__(self, config: ConfigManager, send: m.Send, round_trips: RoundTrips) -> None:
         self._config = config
         self._send = send
-        self.lines: Callable[[], list[str]] = list
+        self.lines: Callable[[NodeIdentity], list[str]] = lambda peer: []
         self.requests: Requests[m.SecretsReply] = Requests(round_trips, TIMEOUTS_S, measures=False)
         # Each encryption gives different bytes, so all pages and repeated requests use one cached ciphertext.
         self._source: tuple[list[str], Key] | None = None  # from which the ciphertext was made
@@ -105,7 +105,7 @@ class SecretExchange:
             reply(self._encrypted)
 
         keys = self._config.runtime.node.config.keys
-        lines = self.lines()
+        lines = self.lines(peer)
         if keys is None or not lines or not schema.shares_alert_urls(self._config.effective.local):
             reply(b"")
         elif self._encrypted and self._source == (lines, keys.signing):
