@@ -132,7 +132,6 @@ RUN_INSTEAD = {
     "ssh NODE ddhcp rotate-key --force ddhcp1.TOKEN": (
         "second ddhcp rotate-key --force $(ddhcp init --json | field join_token)"
     ),
-    "ddhcp-sim --seeds 1000 --jobs 4": "ddhcp-sim --seeds 2 --jobs 2",
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
     "ddhcp-sim --family full --seeds 20 --json /tmp/old": "ddhcp-sim --family full --seeds 2 --json $WORK/old",
     "ddhcp-sim --family full --seeds 20 --compare /tmp/old": "ddhcp-sim --family full --seeds 2 --compare $WORK/old",
