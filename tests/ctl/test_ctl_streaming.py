@@ -6,6 +6,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from ddhcp.control_protocol.columns import Column, value_of
 from ddhcp.ctl.streaming import TABLE_ROWS, print_json, show_rows
 
 PLAIN = st.none() | st.booleans() | st.integers() | st.text(max_size=9)
@@ -28,10 +29,8 @@ def test_short_lists_are_tables_and_long_lists_are_streamed(capsys: pytest.Captu
 
     def shown(count: int) -> list[str]:
         rows = ({"address": f"10.0.0.{number}", "name": "\N{SNOWMAN}" * 200} for number in range(count))
-        found = show_rows(
-            rows, lambda few: tables.append(len(few)), [("address", 15), ("name", 0)],
-            lambda row: (row["address"], row["name"]),
-        )  # fmt: skip
+        columns = [Column("address", value_of("address"), 15), Column("name", value_of("name"), 0)]
+        found = show_rows(rows, lambda few: tables.append(len(few)), columns)
         assert found == count
         return capsys.readouterr().out.splitlines()
 

@@ -7,9 +7,11 @@ from typing import Any
 
 import pytest
 
-from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with_vendor
+from ddhcp.control_protocol.client_search import matcher, with_vendor
 from ddhcp.control_protocol.explanation import with_location
+from ddhcp.control_protocol.lease_columns import SORT_KEYS
 from ddhcp.control_protocol.protocol import Request
+from ddhcp.control_protocol.ranking import Ranking
 from ddhcp.control_protocol.vendors import vendor_of
 from support.ctl_answers import Daemon, Run, daemon, encoded, run  # noqa: F401 (fixtures)
 
@@ -46,7 +48,7 @@ def test_search_matches_any_client_field(text: str, found: set[str | None]) -> N
     assert {each["hostname"] for each in map(with_vendor, ROWS) if matches(each)} == found
 
 
-@pytest.mark.parametrize("column", COLUMNS)
+@pytest.mark.parametrize("column", SORT_KEYS)
 @pytest.mark.parametrize("is_descending", [False, True])
 def test_clients_sort_by_any_column(column: str, is_descending: bool) -> None:
     def first(count: int | None) -> list[str]:

@@ -20,7 +20,8 @@ of step 6 need your own test. To add a field, follow ``fqdn_flags``:
    ``core/bindings/record_merge.py`` passes it to ``describe``.
 5. List it for peers. Give it the next tag in ``daemon/cluster/lease_details.py``.
 6. Show. Add it to ``LeaseFields`` in ``control_protocol/replies.py``, and to ``lease_row`` in ``daemon/rows.py``.
-   Render it with ``plain()`` in ``Lease`` of ``daemon/http/static/pages/device.js``.
+   Render it with ``plain()`` in ``Lease`` of ``daemon/http/static/pages/device.js``. For a column in the
+   lists, see ``control_protocol/lease_columns.py``.
 7. Describe step 4 under SYNC, step 5 under "Details in a client list" in the wire formats, and the new store format in
    the changelog. Raise its number in ``tests/daemon/history/test_history.py``, and run ``make docs``.
 """

@@ -20,7 +20,15 @@ from ._option_encoding import encode_option
 from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_nak, build_reply
 from ._request import MAX_CLIENT_ID, REASONS, parse_request
 from ._routes import default_gateway, route_gateways, routes_through
-from ._suboptions import BY_ENTERPRISE, addresses_in, suboption_at, suboptions, vendor_identifying
+from ._suboptions import (
+    BY_ENTERPRISE,
+    addresses_in,
+    is_listed_id,
+    relay_text,
+    suboption_at,
+    suboptions,
+    vendor_identifying,
+)
 from .keys import binding_identity, hardware_identity, identity
 
 register_frozen(globals())  # keeps the frozen dataclasses above copyable in the compiled build

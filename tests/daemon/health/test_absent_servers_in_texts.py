@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.control_protocol.lease_columns import OF_THIS_SERVER
 from ddhcp.core import dotted
 from ddhcp.core.state.blocks import UNKNOWN_ADDRESS, ZERO_ID
-from ddhcp.ctl import views
 from ddhcp.daemon.rows import node_text
 from support.api_host import Host, problems
 from support.virtual_lan import VirtualLan
@@ -74,7 +74,7 @@ def test_a_lease_that_is_kept_beyond_its_end_has_no_negative_expiry():
     lan.run_for(90)
     (row,) = Host(lan, 0).ask("leases")["leases"]
     assert row["expires_in_s"] < 0
-    assert views.lease_cells(row)[2:4] == ("kept", "expired")
+    assert [column.cell(row) for column in OF_THIS_SERVER[2:4]] == ["kept", "expired"]
 
 
 def test_a_finding_promises_no_renewal_that_the_verdict_denies():

@@ -66,7 +66,7 @@ def test_further_pages_of_a_long_list_read_and_sort_nothing_again(get, monkeypat
     first, second = get("?limit=2")["devices"]
     monkeypatch.setattr(devices, "Devices", None)
     assert get("?limit=1&descending=true")["devices"] != [first]
-    monkeypatch.setattr(devices, "ORDERS", {})
+    monkeypatch.setattr(devices, "_sort_key", None)
     assert get("?skip=1&limit=1")["devices"] == [second]
 
 

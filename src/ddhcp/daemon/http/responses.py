@@ -24,8 +24,8 @@ from ..api.commands import API_VERSION
 _SCALARS: Mapping[object, Callable[[], Schema]] = {bool: boolean, int: integer, float: number, str: string, Any: dict}
 # The types that are components of the OpenAPI document. Generated clients use these names, so keep them.
 _COMPONENTS = (
-    "Block Change Check ConfigState Decision Decision6 Error Event Explanation Lease Lease6 Map Options Past Past6 "
-    "Peer Problem Status Subnet Subnet6 SubnetRedundancy"
+    "Block Change Check ConfigState Decision Decision6 Device Error Event Explanation Lease Lease6 Map Options Past "
+    "Past6 Peer Problem Status Subnet Subnet6 SubnetRedundancy"
 )
 
 

@@ -13,7 +13,7 @@ const MAX_PAST = 200;
 const MAX_SUBJECTS = 5; // by which a device's reservations are looked up
 const LEVELS = { reserved: "fixed", leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning", refused: "warning" };
 
-export const portName = (row) => plain(row.remote_id ? `${row.circuit_id ?? "any"} of ${row.remote_id}` : row.circuit_id ?? "");
+export const portName = (row) => plain(row.port ?? "");
 
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
 

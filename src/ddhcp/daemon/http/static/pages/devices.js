@@ -129,7 +129,7 @@ function Filters({ search = "", show = "current", subnet = "", node, total }) {
     </select>`;
   return html`
     <div class="filters" role="search">
-      <input type="search" aria-label="Search devices" placeholder="Name, address, MAC, vendor or port" maxlength="400" spellcheck=${false}
+      <input type="search" aria-label="Search devices" placeholder="Name, address, MAC, vendor or port" maxlength="800" spellcheck=${false}
         value=${text} onInput=${({ target }) => setText(target.value)} onKeyDown=${({ key, target }) => key === "Enter" && openOnlyMatch(target.value).catch(console.warn)} />
       ${select("show", "Kind of devices", show, Object.entries(SHOWN))}
       ${select("subnet", "Subnet", subnet, [...options])}
