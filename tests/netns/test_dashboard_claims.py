@@ -240,6 +240,8 @@ def test_a_dead_mesh_node_keeps_its_devices_on_its_tile_and_its_share_until_it_i
             mesh.pass_time(700)
         expect(page.locator("#device-total")).to_have_text("0 devices in sight")
         expect(at_mill).to_have_count(2)
+        page.reload()
+        expect(at_mill).to_have_count(2)
 
         with turn:
             mesh.arrive(mesh.servers[0].ask("subnets")["subnets"][0]["available"] - 5, at=0)

@@ -1,5 +1,6 @@
 """The parts of the verdict agree with each other, and with what ``check`` has found."""
 
+import contextlib
 import json
 from dataclasses import replace
 
@@ -7,9 +8,13 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.daemon.cluster.reports import Complaint
+from ddhcp.daemon.health import verdict
+from ddhcp.daemon.health.occurrences import finding
+from ddhcp.daemon.health.waits import WAIT_FINDINGS
 from ddhcp.daemon.links.examination import Results
 from ddhcp.daemon.runtime.deferred import settled
 from support.api_host import Host
+from support.managed_lan6 import ManagedLan6
 from support.subnet_redundancy import compare, lan
 from support.virtual_lan import RANGE_SIZE
 from support.virtual_mesh import VirtualMesh
@@ -128,6 +133,42 @@ def test_a_finding_of_a_check_is_in_the_verdict_until_the_next_check(attic):
 def test_the_check_of_a_set_up_is_not_kept(attic):
     attic.ask("check", keep=False)
     assert (attic.ask("status")["health"], attic.ask("status")["check"]) == ("ok", None)
+
+
+def test_the_check_of_a_set_up_clears_a_finding_only_once_that_is_mended(attic):
+    attic.ask("check")
+    attic.ask("check", keep=False)
+    assert "other-dhcp-server" in checked_names(attic)
+    attic.api.cluster.evidence.examine = lambda _: settled(Results({}, {}))
+    attic.ask("check", keep=False)
+    assert "other-dhcp-server" not in checked_names(attic)
+
+
+def test_the_shown_level_is_as_bad_as_that_of_the_devices(lan, monkeypatch):
+    served = lan.servers[0].ask("status")["devices"]
+    monkeypatch.setattr(verdict, "device_service", lambda *_: served | {"level": "failing"})
+    status = lan.servers[0].ask("status")
+    assert (status["level"], status["health"], status["ready"]) == ("failing", "ok", True)
+
+
+@pytest.mark.parametrize("has_own_wait", [False, True])
+def test_a_partners_wait_is_listed_once(lan, has_own_wait):
+    attic, cellar = lan.servers
+    attic.api.health.wiring = lambda: [finding("takeover-pending", "A wait runs on cellar.")] * has_own_wait
+    cellar.api.health.wiring = lambda: [finding("recovering", "Addresses are withheld for another 5m.")]
+    assert sum(each["name"] in WAIT_FINDINGS for each in attic.ask("check")["findings"]) == 1
+    assert checked_names(attic).isdisjoint(WAIT_FINDINGS)
+
+
+@pytest.mark.slow
+def test_a_server_that_is_retired_right_after_its_stop_is_no_missing_copy(tmp_path, monkeypatch):
+    with contextlib.ExitStack() as resources:
+        lan = ManagedLan6(tmp_path, monkeypatch, resources, ("attic", "cellar", "shed"))
+        lan.arrive(4, at=0)
+        lan.stop(2)
+        lan.servers[0].ask("retire", node="shed")
+        lan.pass_time(5)
+        assert [server.ask("status")["redundancy"]["unreplicated"] for server in lan.servers[:2]] == [0, 0]
 
 
 @pytest.mark.parametrize(

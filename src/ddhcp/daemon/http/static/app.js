@@ -39,7 +39,9 @@ const Missing = () => html`<${Head} title="No such page" note="Choose one from t
 
 function Health({ data, error }) {
   if (error) return html`<span class="pill" data-level="failing">offline</span>`;
-  return data && html`<${Pill} level=${data.state === data.health ? data.health : "warning"}>${data.state === "ok" ? "healthy" : data.state}<//>`;
+  if (!data) return null;
+  const word = data.state === data.health ? data.level : data.state; // or "learning", or "stopping"
+  return html`<${Pill} level=${data.level}>${word === "ok" ? "healthy" : word}<//>`;
 }
 
 // The links carry no token: each server asks for its own.
@@ -103,7 +105,7 @@ function Bar({ section }) {
   const { data, error, at } = status.use();
   const name = data ? plain(data.name ?? data.address ?? data.node_id) : "";
   useEffect(() => {
-    document.title = `${error || (data && data.health !== "ok") ? "⚠ " : ""}${section ?? "No such page"} · ddhcp ${name}`;
+    document.title = `${error || (data && data.level !== "ok") ? "⚠ " : ""}${section ?? "No such page"} · ddhcp ${name}`;
   });
   return html`
     <header>

@@ -13,6 +13,7 @@ const STATUS_AGE_S = 3; // by which a partner's row can be older than a list of 
 export const isMissing = (node) => node.state === "missing";
 export const emptyScene = (now) => ({ nodes: new Map(), devices: null, events: [], isPartial: false, since: now });
 
+const idOf = (lease) => lease.duid ?? lease.client_id ?? lease.mac;
 const nameOf = (lease, id) => plain(lease.label || lease.hostname || lease.mac || id);
 const makerOf = ({ label, hostname, maker }) => (label || hostname || !maker ? "" : plain(maker)); // only if nameless
 
@@ -48,7 +49,7 @@ function latestLeases(leases) {
   const byDevice = new Map();
   // The last report of a silent node still calls its expired leases "leased".
   for (const lease of leases.filter((each) => each.expires_in_s > 0)) {
-    const id = lease.duid ?? lease.client_id ?? lease.mac;
+    const id = idOf(lease);
     if (!byDevice.has(id) || age(lease) < age(byDevice.get(id))) byDevice.set(id, lease);
   }
   return byDevice;
@@ -95,6 +96,17 @@ export function withLeases(scene, leases, isPartial, now) {
     if (!devices.has(id) && scene.nodes.get(device.node?.address)?.state === "missing") devices.set(id, device);
   }
   return { ...scene, devices, isPartial, events: latest([...events, ...scene.events]) };
+}
+
+// Adds the devices whose leases have run out since their node fell silent.
+export function withStranded(scene, endedLeases) {
+  const devices = new Map(scene.devices);
+  for (const lease of endedLeases) {
+    const [id, node] = [idOf(lease), scene.nodes.get(lease.at)];
+    const isStranded = node && isMissing(node) && -lease.expires_in_s < (node.heard_ago_s ?? Infinity);
+    if (isStranded && !devices.has(id)) devices.set(id, { id, name: nameOf(lease, id), maker: makerOf(lease), address: lease.address, node, heardAt: null });
+  }
+  return { ...scene, devices };
 }
 
 // On a LAN any server may answer any device, so a change of server is news only while another server is missing.

@@ -3,7 +3,7 @@
 import { get, withQuery } from "../api.js";
 import { EVERY_MS, poll } from "../data.js";
 import { shared, useLayoutEffect } from "../view.js";
-import { emptyScene, withLeases, withNodes } from "./scene.js";
+import { emptyScene, isMissing, withLeases, withNodes, withStranded } from "./scene.js";
 
 export const MAX_LISTED = 1000; // nodes, and devices: one page of the API
 // As in daemon/http/nodes.py, which has no news sooner.
@@ -24,6 +24,7 @@ function intervalMs(nodes, devices) {
 
 const getNodes = () => get(withQuery("nodes", { sort: "name", limit: MAX_LISTED }));
 const getLeases = (family, limit) => get(withQuery("clients", { quick: true, state: "leased", family, limit }));
+const getEnded = (family) => get(withQuery("clients", { ended: true, family, sort: "left", descending: true, limit: MAX_LISTED }));
 
 // A large mesh may answer more slowly than /nodes waits. Its answers must not lie unread for a whole interval.
 async function answeredNodes(family) {
@@ -42,7 +43,10 @@ async function load(family, everyMs) {
   if (startedAt - leasesAt < everyMs - EVERY_MS) return getNodes();
   const { nodes, mesh } = await (everyMs > EVERY_MS ? answeredNodes(family) : getNodes());
   const { clients } = await getLeases(family, MAX_LISTED);
-  return { nodes, mesh, clients, startedAt };
+  // Ended leases cost the mesh a longer query, so a page asks only for what has happened before it was opened.
+  const isLate = leasesAt === -Infinity && nodes.some(isMissing);
+  const { clients: ended = [] } = isLate ? await getEnded(family) : {};
+  return { nodes, mesh, clients, ended, startedAt };
 }
 
 function onResult({ data, error }) {
@@ -52,6 +56,7 @@ function onResult({ data, error }) {
   scene = withNodes(scene, data.nodes, now);
   if (data.clients) {
     scene = withLeases(scene, data.clients, data.clients.length === MAX_LISTED, now);
+    scene = withStranded(scene, data.ended);
     leasesAt = data.startedAt;
   }
   return watched.set({ scene, mesh: data.mesh, leasesAt });

@@ -102,7 +102,7 @@ export function Overview() {
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
-  const { devices = { text: "…" }, failover = {}, stop, check } = current.error ? SILENT : current.data ?? {};
+  const { devices = { text: "…" }, failover = {}, level, stop, check } = current.error ? SILENT : current.data ?? {};
   const problems = (!current.error && current.data?.attention) || [];
   const findings = check?.findings ?? [];
   useEffect(() => {
@@ -121,7 +121,7 @@ export function Overview() {
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
     <//>
-    <${Top} data=${current.data} isOffline=${Boolean(current.error)} level=${devices.level}
+    <${Top} data=${current.data} isOffline=${Boolean(current.error)} level=${level}
       verdict=${[service, foldsRedundancy ? replication : redundancy]}>
       <${ProblemList} id="problems" problems=${problems} networks=${networks} />
       <div role="status">${check && html`<${CheckResult} check=${check} problems=${problems} />`}</div>
