@@ -230,7 +230,7 @@ def test_a_mac_address_that_may_be_cut_off_is_refused(cell):
         read_reservations(f"mac,address\n{cell},{ADDRESS}".encode(), "f.csv")
 
 
-@pytest.mark.parametrize("cell", ["2:0:5e:10:3:0", "02:0:5e:10:3:00"])
-def test_a_mac_address_may_lack_its_leading_zeros(cell):
+@pytest.mark.parametrize(("cell", "sent"), [("2:0:5e:10:3:0", "02:00:5e:10:03:00"), ("02:0:5e:10:3:00",) * 2])
+def test_a_mac_address_may_lack_all_leading_zeros_and_the_daemon_judges_a_mixture(cell, sent):
     (host,) = read_reservations(f"mac,address\n{cell},{ADDRESS}".encode(), "f.csv").hosts
-    assert host["mac"] == "02:00:5e:10:03:00"
+    assert host["mac"] == sent

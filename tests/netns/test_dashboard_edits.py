@@ -154,8 +154,8 @@ def test_input_is_not_dropped_and_a_lost_answer_is_no_failure(page):
     held[0].fetch()
     held[0].abort()
     expect(page.locator("#change .error")).to_contain_text("may have been made")
-    press(page, "Review")
-    expect(confirm(page)).to_contain_text("Nothing has changed")
+    press(page, "Apply")
+    expect(page.locator("#notice")).to_contain_text("Saved. Confirmed by attic")
 
 
 def test_a_refused_device_keeps_its_name_when_it_is_reserved(site, page):

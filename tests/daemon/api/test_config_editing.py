@@ -211,3 +211,20 @@ def test_an_edit_does_not_undo_a_change_made_meanwhile_and_is_kept(server, monke
     (kept,) = tmp_path.glob("*.toml")
     assert ("has changed since" in error, str(kept) in error, "2h" in kept.read_text()) == (True, True, True)
     assert server.node.lease_time_s == 3 * 3600
+
+
+@pytest.mark.slow
+def test_an_edit_on_a_terminal_is_reviewed_again_after_each_change_by_somebody_else(server, monkeypatch):
+    others = [{"ntp-servers": "10.0.0.5"}]
+
+    def ask(question):
+        if others:
+            server.ask("config-set", values=others.pop())
+        return "y"
+
+    monkeypatch.setattr(config_editor, "_run_editor", lambda x: x.write_text(x.read_text().replace("1h", "2h")))
+    monkeypatch.setattr(config_editor, "is_interactive", lambda options: True)
+    monkeypatch.setattr(config_editor, "ask", ask)
+    printed = server.ctl("config", "edit")
+    assert (printed.count('+ dhcp.lease-time = "2h"'), printed.count("Somebody else")) == (2, 1)
+    assert (server.node.lease_time_s, "ntp-servers" in server.ask("config-show")["toml"]) == (7200, True)

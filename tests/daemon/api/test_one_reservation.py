@@ -190,3 +190,52 @@ def test_a_short_spelling_is_valid_and_a_file_with_a_doubtful_one_loads(server):
     assert "may be cut off" in answer["warnings"][0]
     server.ask("set-entry", form="reservation", key="reservation 02:00:5e:10:0f:00", values={"hostname": "nas"})
     assert [row["mac"] for row in server.ask("reservations")["shared"]] == ["02:00:5E:10:03:00", "02:00:5E:10:0F:00"]
+
+
+TYPO = "3c:d9:2b:1:00:13"
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("words", [["deny", TYPO], ["reserve", TYPO, "10.0.0.9"], ["label", TYPO, "TV"]])
+def test_a_partly_padded_mac_address_makes_no_new_entry(server, words):
+    assert "may lack a digit" in server.ctl(*words, status=2)
+    server.ctl(words[0], "2:0:5e:30:0:1", *words[2:])
+
+
+@pytest.mark.slow
+def test_a_partly_padded_mac_address_in_a_file_loads_and_can_be_removed(server, tmp_path):
+    sheet = tmp_path / "hosts.csv"
+    sheet.write_text(f"mac,address\n{TYPO},10.0.0.9\n")
+    assert "row 2: '3c:d9:2b:1:00:13' may lack" in server.ctl("reserve", "--import", str(sheet), status=2)
+    with pytest.raises(ValueError, match=r"^mac: .* may lack a digit"):
+        add(server, mac=TYPO, address="10.0.0.9")
+    text = f'dhcp.deny = ["{TYPO}"]\nreservation = [{{ mac = "{TYPO}", address = "10.0.0.9" }}]'
+    assert sum("may lack a digit" in each for each in server.ask("config-merge", toml=text)["warnings"]) == 2
+    server.ctl("reserve", "--import", str(sheet))
+    server.ctl("deny", TYPO)
+    server.ctl("deny", "--remove", TYPO)
+    server.ctl("reserve", "--remove", TYPO)
+    assert "3c:d9" not in server.ask("config-show")["toml"]
+
+
+def test_two_new_reservations_with_one_name_get_a_warning(server):
+    hosts = [{"mac": OLD, "name": "Till"}, {"mac": NEW, "name": "till"}]
+    (warning,) = server.ask("import-hosts", hosts=hosts, dry_run=True)["warnings"]
+    assert "have the name till" in warning
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize(
+    ("fields", "is_named"),
+    [
+        ("", True),
+        ('all-of = "known"\nnone-of = "known"', True),
+        ('vendor-class = "snom"', False),
+        (f'[[reservation]]\nmac = "{OLD}"\nclasses = "snom"', False),
+    ],
+)
+def test_a_class_that_can_match_nobody_gets_a_warning_and_no_field_is_hidden(server, tmp_path, fields, is_named):
+    (file := tmp_path / "class.toml").write_text(f'[[class]]\nname = "snom"\n{fields}')
+    preview = server.ctl("config", "merge", "--dry-run", str(file))
+    assert ("class snom matches no device" in preview) == is_named
+    assert ('vendor-class = "snom"' in preview) == ("vendor-class" in fields)

@@ -24,8 +24,11 @@ _IDENTIFIERS: Final = (dhcp.HOST_MAC.name, dhcp.HOST_DUID.name, dhcp.HOST_CLIENT
 _ADDRESSES: Final = (dhcp.HOST_ADDRESS.name, dhcp.HOST_ADDRESS6.name, dhcp.HOST_PREFIX.name)
 
 
-def merged(node: Node, index: HostIndex, changes: Changes) -> Changes:
-    """Join each changed reservation with the stored one that it would newly hide, or be hidden by."""
+def merged(node: Node, index: HostIndex, changes: Changes, *, takes_over: bool) -> Changes:
+    """Join each changed reservation with the stored one that it would newly hide, or be hidden by.
+
+    ``takes_over``: the reservation moves to a device on purpose, so the device's former address gives way.
+    """
     stored = index.shared.values
     result = dict(changes)
     for key, fields, rivals in _changed(node, index, changes):
@@ -34,7 +37,7 @@ def merged(node: Node, index: HostIndex, changes: Changes) -> Changes:
         if len(new) > 1:
             raise RequestError("the device has several reservations; edit those", "conflict", key=key, field="mac")
         # The validation refuses a second address in one subnet. An import may bring addresses for several.
-        if new and new[0] not in result and _addresses_agree(fields, whole(new[0], stored)):
+        if new and new[0] not in result and (takes_over or _addresses_agree(fields, whole(new[0], stored))):
             joined = edits.joined(dual_stack.whole_text(new[0], stored), dual_stack.whole_text(key, changes))
             result |= dual_stack.split({key: None, new[0]: joined})
     return result

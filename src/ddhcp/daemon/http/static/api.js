@@ -5,6 +5,10 @@ import { askForToken, keepToken, session } from "./session.js";
 export const TIMEOUT_MS = 60000;
 export const NOT_RESPONDING = "The daemon is not responding.";
 
+function unanswered() {
+  throw Object.assign(new Error(NOT_RESPONDING), { isUnanswered: true });
+}
+
 // Resolves to the Response. Without `timeoutMs` it may stream forever.
 async function request(path, { method = "GET", body, timeoutMs, secret = session.get().token } = {}) {
   // Resolved against the origin, because fetch() rejects URLs that inherit credentials from the page's address.
@@ -15,16 +19,11 @@ async function request(path, { method = "GET", body, timeoutMs, secret = session
     ...(secret && { authorization: `Bearer ${secret}` }),
     ...(person && !caller?.named && { "ddhcp-user": encodeURIComponent(person) }),
   };
-  let response;
-  try {
-    response = await fetch(url, { method, body, headers, signal: timeoutMs && AbortSignal.timeout(timeoutMs), cache: "no-store" });
-  } catch {
-    throw Object.assign(new Error(NOT_RESPONDING), { isUnanswered: true });
-  }
+  const response = await fetch(url, { method, body, headers, signal: timeoutMs && AbortSignal.timeout(timeoutMs), cache: "no-store" }).catch(unanswered);
   if (response.ok) return response;
   const failure = await response.json().catch(() => null); // a reverse proxy's error page is not JSON
   const { text = `HTTP ${response.status}`, problems, about } = failure?.error ?? {};
-  throw Object.assign(new Error(text), { status: response.status, problems, about });
+  throw Object.assign(new Error(text), { status: response.status, problems, about, isUnanswered: !failure && response.status >= 500 });
 }
 
 // Keeps a token if the daemon knows it, and resolves to whether it does.
@@ -61,7 +60,7 @@ export async function send({ method, path, query = {}, body }, extra = {}) {
   const isJson = body !== undefined && !(body instanceof Blob);
   const url = withQuery(path, isJson ? query : { ...query, ...extra });
   const content = isJson ? JSON.stringify({ ...body, ...extra }) : body;
-  return (await request(url, { method, body: content, timeoutMs: 2 * TIMEOUT_MS })).json();
+  return (await request(url, { method, body: content, timeoutMs: 2 * TIMEOUT_MS })).json().catch(unanswered);
 }
 
 // A plain link could not send the token.

@@ -20,7 +20,7 @@ let opened = 0;
 // change.request(FormData) resolves to {method, path, query, body}. change.fields(error) renders the inputs.
 // change.action: the button's text. change.done: the message on success. Optional:
 // - version: the version of the configuration that the user has seen.
-// - isWhole: the request replaces or undoes whatever is there, so it cannot be repeated on top of somebody else's change.
+// - overtaken: {text, extra} for a review on top of somebody else's change: its warning, and further arguments.
 // - isImmediate: the request is no change of the configuration, so there is no difference to review.
 // - isReady: the fields are filled in, so the review starts at once.
 // - offer(error): renders what helps after a refusal. `error.entered` has the inputs.
@@ -35,6 +35,8 @@ addEventListener("hashchange", () => {
   if (change.isEdited && !mayDiscard()) location.hash = change.hash;
   else current.set(null);
 });
+
+addEventListener("beforeunload", (event) => current.get()?.isEdited && event.preventDefault());
 
 export function checkedFile(file) {
   if (file.size > MAX_FILE_BYTES) throw new Error(`${file.name} is larger than ${MAX_FILE_BYTES >> 20} MiB.`);
@@ -94,10 +96,10 @@ function contentsOf(answer) {
   return `Below: ${warnings} warnings${leases > 0 ? `, ${plural(leases, "affected lease")}` : ""}.`;
 }
 
-function Review({ answer }) {
+function Review({ answer, overtaken = OVERTAKEN }) {
   const hit = answer.clients_affected;
   return html`
-    ${answer.isOvertaken && html`<p class="warning">${OVERTAKEN}</p>`}
+    ${answer.isOvertaken && html`<p class="warning">${overtaken}</p>`}
     <p><strong>${totals(answer)}.</strong> ${hit === 0 && !answer.clients_at_risk && !answer.warnings?.length && "No client loses its address."} ${contentsOf(answer)}</p>
     ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} isPreview /></p>`)}
     ${hit > 0 && html`<${Affected} id="affected" total=${hit} affected=${answer.affected} outcome="will not be renewed" />`}
@@ -105,16 +107,28 @@ function Review({ answer }) {
     <${Difference} ...${answer} />`;
 }
 
-// Resolves to {review} if the user has a difference to look at first, and else to {answer}.
-async function attempt(change, request, review) {
-  if (change.isImmediate) return { answer: await send(request) };
-  const base = review?.version ?? change.version;
+// An attempt whose answer was lost may have removed what its repetition does not find.
+async function sendAtOnce(request, isRepeated) {
   try {
-    const answer = await send(request, { dry_run: !review, base_version: base });
+    return await send(request);
+  } catch (error) {
+    if (isRepeated && error.status === 404) return {};
+    throw error;
+  }
+}
+
+// Resolves to {review} if the user has a difference to look at first, and else to {answer}.
+// The daemon recognises an applied change that is sent again with the same version.
+async function attempt(change, request, review, isRepeated) {
+  if (change.isImmediate) return { answer: await sendAtOnce(request, isRepeated) };
+  const base = review?.version ?? change.version;
+  const extra = change.overtaken?.extra;
+  try {
+    const answer = await send(request, { ...(review?.isOvertaken && extra), dry_run: !review, base_version: base });
     return review ? { answer } : { review: answer };
   } catch (error) {
-    if (error.status !== 409 || base === undefined || change.isWhole) throw error;
-    const answer = await send(request, { dry_run: true });
+    if (error.status !== 409 || base === undefined) throw error;
+    const answer = await send(request, { ...extra, dry_run: true });
     if (answer.version === base) throw error;
     return { review: { ...answer, isOvertaken: true } };
   }
@@ -141,7 +155,7 @@ function Change({ change }) {
     if (data.get("person")?.trim()) keepPerson(data.get("person").trim());
     setState({ review, isBusy: true });
     try {
-      const result = await attempt(change, await change.request(data), review);
+      const result = await attempt(change, await change.request(data), review, error?.isUnanswered);
       if (result.answer) {
         close();
         change.onDone?.(result.answer, data);
@@ -151,10 +165,12 @@ function Change({ change }) {
     } catch (failure) {
       if (failure.isUnanswered) failure.message = isFinal ? UNANSWERED : "No answer came. Try again.";
       if (failure.status === 401) askForToken(false);
+      const mayBeMade = failure.isUnanswered || failure.status >= 500;
+      const keptReview = mayBeMade && number === latest.current ? review : undefined;
       if (failure.problems && change.onProblems) {
         close();
         change.onProblems(failure.problems);
-      } else if (isOpen()) setState({ error: Object.assign(failure, { entered: Object.fromEntries(data) }) });
+      } else if (isOpen()) setState({ review: keptReview, error: Object.assign(failure, { entered: Object.fromEntries(data) }) });
       else showNotice(`${change.title}: ${failure.message}`, true);
     }
   }
@@ -193,7 +209,7 @@ function Change({ change }) {
         ${asksForName && html`<${Input} label="Your name, for the change log" name="person" placeholder="optional" maxlength="64" />`}
         <div class="decision">
           <div ref=${outcome} class="outcome">
-            <div id="review" role="status">${review && html`<${Review} answer=${review} />`}</div>
+            <div id="review" role="status">${review && html`<${Review} answer=${review} overtaken=${change.overtaken?.text} />`}</div>
             <p class="error" role="alert">${error?.message.replace(" (--prune)", "").split("\n").map((line, at) => html`${at > 0 && "\n"}<${Prose} text=${line} />`)}</p>
             ${error && change.offer?.(error)}
           </div>

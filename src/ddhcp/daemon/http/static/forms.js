@@ -12,6 +12,8 @@ import { html, shared, useEffect, useState } from "./view.js";
 const SUGGESTED_OPTIONS = { global: ["routers", "dns-servers"], subnet: ["dns-servers"] };
 const CHOICES = { true: "yes", false: "no" };
 
+const suggestedOptions = (form, field) => (!field.group && SUGGESTED_OPTIONS[form]) || [];
+
 const knownSchema = shared(null);
 let loading = null;
 
@@ -92,7 +94,7 @@ function Fields({ schema, form, values, local, needed, inherit, error }) {
   const show = (field) => (field.options ? html`
     <${Options} key=${field.name} field=${field} value=${values[field.name]} error=${error} inherited=${inherited}
       known=${field.options === 6 || family === 6 ? schema.options6 : schema.options}
-      suggested=${(!field.group && SUGGESTED_OPTIONS[form]) || []} />` : html`
+      suggested=${suggestedOptions(form, field)} />` : html`
     <${Field} key=${field.name} field=${needed.includes(field.name) ? { ...field, required: true } : field} value=${values[field.name]} local=${local[field.name]} error=${error}
       inherited=${field.default === "inherited" && inherited(field.name)} />`);
   const inGroup = (group) => fields.filter((field) => field.group === group);
@@ -115,13 +117,17 @@ function Takeover({ error, own }) {
   const entry = entries.find(({ key, values }) => key !== own && values.mac && values.address?.split(", ").includes(address));
   if (!entry) return null;
   const name = plain(entry.values.name ?? entry.values.hostname ?? entry.values.mac);
-  const run = () => editEntry({ form: "reservation", title: `Take over the reservation of ${name}`, version, entry, preset: { mac }, isReady: true });
+  const run = () => editEntry({ form: "reservation", title: `Take over the reservation of ${name}`, version, entry, preset: { mac }, takesOver: true, isReady: true });
   return html`<p><a href=${href("devices", address)}>${name}</a> has that address. <${Button} class="small" run=${run}>Take over its reservation<//></p>`;
 }
 
-function changedOptions(data, table, before = {}) {
+// An emptied value removes its option. The `suggested` options come first, and have a row even without a value.
+function changedOptions(data, table, suggested, before = {}) {
   const texts = data.getAll(`${table} value`).map((text) => text.trim());
-  const rows = data.getAll(`${table} name`).map((name, at) => [name.trim(), texts[at]]).filter(([, text]) => text);
+  const given = data.getAll(`${table} name`).map((name, at) => [name.trim(), texts[at]]);
+  const [bare] = given.slice(suggested.length).find(([name, text]) => name && !text && !Object.hasOwn(before, name)) ?? [];
+  if (bare) throw new Error(`${table}: ${bare} has no value; give one, or clear its name`);
+  const rows = given.filter(([, text]) => text);
   const after = Object.fromEntries(rows);
   if ("" in after) throw new Error(`${table}: the value ${after[""]} has no name`);
   if (Object.keys(after).length < rows.length) throw new Error(`${table}: an option is given twice`);
@@ -130,9 +136,9 @@ function changedOptions(data, table, before = {}) {
 }
 
 // Only edited fields are sent, so that a concurrent change to another field survives.
-function changedValues(data, fields, before) {
-  return Object.fromEntries(fields.map(({ name, options }) => {
-    if (options) return [name, changedOptions(data, name, before[name])];
+function changedValues(data, form, fields, before) {
+  return Object.fromEntries(fields.map(({ name, options, group }) => {
+    if (options) return [name, changedOptions(data, name, suggestedOptions(form, { group }), before[name])];
     const text = data.get(name)?.trim();
     return [name, text === (before[name] ?? "") ? undefined : text];
   }));
@@ -146,7 +152,7 @@ function withHostName(form, values, data) {
 }
 
 // Opens the form of `entry` from /config/entries, or of a new entry. `preset` fills in fields; `required` ones must stay filled.
-export async function editEntry({ form, title, version, entry = { values: {}, local: {} }, preset = {}, required: needed = [], ...change }) {
+export async function editEntry({ form, title, version, entry = { values: {}, local: {} }, preset = {}, required: needed = [], takesOver, ...change }) {
   const schema = await loadSchema();
   const inherit = await inheritance(form, schema);
   const { help, fields } = schema.forms[form];
@@ -162,8 +168,8 @@ export async function editEntry({ form, title, version, entry = { values: {}, lo
     offer: (error) => error.about === "address" && error.entered.mac && html`<${Takeover} error=${error} own=${entry.key} />`,
     fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} needed=${needed} inherit=${inherit} error=${error} />`,
     request(data) {
-      const changed = changedValues(data, fields, entry.values);
-      return entryRequest({ form, key: isShared ? entry.key : undefined, ...withHostName(form, changed, data) });
+      const changed = changedValues(data, form, fields, entry.values);
+      return entryRequest({ form, key: isShared ? entry.key : undefined, take_over: takesOver, ...withHostName(form, changed, data) });
     },
     action: "Apply",
     done: "Saved.",

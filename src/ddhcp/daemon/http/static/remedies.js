@@ -9,12 +9,12 @@ import { html } from "./view.js";
 
 const MAX_LINKS = 3;
 
-// `version`: of the configuration that the user has seen, so that a later change is not undone instead.
+// `version`: of the configuration that the user has seen, so that a later change is not undone unnoticed.
 export const undoing = (version) => ({
   title: "Undo the last change",
   help: "Applies to all servers.",
   version,
-  isWhole: true,
+  overtaken: { text: "Somebody else has changed the configuration meanwhile. Theirs is now the last change, so this undoes it." },
   request: () => ({ method: "POST", path: "config/rollback", body: {} }),
   action: "Undo",
   isDestructive: true,

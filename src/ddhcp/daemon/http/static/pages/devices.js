@@ -120,6 +120,7 @@ function Filters({ search = "", show = "current", subnet = "", node, total }) {
   }, [text, search]);
   async function openOnlyMatch(typed) {
     setQuery({ search: typed });
+    if (isAddress(typed.trim())) return; // the list goes on with its former holders
     const { devices } = await get(withQuery("devices", { search: typed.trim(), show, subnet, node, limit: 2 }));
     if (devices.length === 1) location.assign(href("devices", devices[0].id));
   }

@@ -17,12 +17,12 @@ const scrolled = shared(0);
 addEventListener("beforeunload", (event) => draft.get() && event.preventDefault());
 
 // After somebody else's change, the daemon applies only how the draft differs from the text that was `shown`.
-const review = ({ toml, version, shown }, isOvertaken) => openChange({
+const review = ({ toml, version, shown }) => openChange({
   title: "Apply the edited configuration",
   help: "Replaces the shared configuration on all servers.",
   version,
-  isWhole: !isOvertaken,
-  request: () => ({ method: "PUT", path: "config", body: { toml, source: "text", prune: true, edited_from: isOvertaken ? shown : undefined } }),
+  overtaken: { extra: { edited_from: shown } },
+  request: () => ({ method: "PUT", path: "config", body: { toml, source: "text", prune: true } }),
   action: "Apply",
   done: "Configuration applied.",
   onDone: () => draft.set(null),
@@ -63,7 +63,7 @@ export function Text() {
   }, [edited?.problems]);
   return html`
     <${Head} title="Configuration as text" tabs=${TABS}>
-      ${edited && html`<${Action} class="primary" run=${() => review(edited, isOvertaken)}>Review<//><${Action} run=${() => mayDiscard() && draft.set(null)}>Discard edits<//>`}
+      ${edited && html`<${Action} class="primary" run=${() => review(edited)}>Review<//><${Action} run=${() => mayDiscard() && draft.set(null)}>Discard edits<//>`}
     <//>
     <${Panel}>
       <${Loading} ...${loaded} />
