@@ -21,12 +21,14 @@ from ddhcp.core.ipv6.binding import Binding6
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.policy import Policy, PrefixPool, Subnet6
+from ddhcp.core.priorities import NEW, RENEWING
 from ddhcp.core.records import StoredLease
 from ddhcp.daemon.links.dhcp6 import advertisements
 from ddhcp.daemon.links.dhcp6.links6 import Links6
 from ddhcp.daemon.links.dhcp6.prefix_routes import COMPARE_EVERY_S, PrefixRoutes
 from ddhcp.daemon.links.dhcp6.raw_sender import ipv6_packet
 from ddhcp.daemon.links.dhcp6.route_table import METRIC, PROTOCOL, RouteTable
+from ddhcp.daemon.links.intake import Intakes
 from ddhcp.daemon.links.interfaces import get_interface
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.dhcp.keys import ia_chaddr, ia_identity
@@ -68,16 +70,20 @@ class Driver:
         self.now = 0.0
         self.policy = POLICY
         self.selector = selectors.DefaultSelector()
-        self.links = Links6(
-            self.selector, LOG, lambda event, _: self.fed.append(event), Counter(), lambda: self.policy,
-            is_known=lambda event: True,
+        self.intakes = Intakes(
+            lambda event, now: (RENEWING if event.data.startswith(RENEW) else NEW, event.data, b""), Counter(),
+            lambda: self.now,
         )  # fmt: skip
+        self.links = Links6(
+            self.selector, LOG, lambda event, _: self.fed.append(event), Counter(), lambda: self.policy, self.intakes
+        )
 
     def step(self) -> None:
         self.links.refresh({"lan0": get_interface("lan0")}, self.now)
         for key, _ in self.selector.select(0):
             if self.selector.get_map().get(key.fd) == key:
                 key.data(self.now)
+        self.intakes.handle(lambda now: None, self.now)
 
     def wait(self, condition: Callable[[], object], what: str) -> None:
         wait_until(lambda: self.step() or condition(), PATIENCE_S, what)
@@ -218,7 +224,7 @@ def test_a_renewal_overtakes_a_backlog(site: Site, driver: Driver) -> None:
         messages = [kind + struct.pack("!HHI", 1, 4, n) for n, kind in enumerate([SOLICIT] * 150 + [RENEW])]
         for message in messages:
             sock.sendto(message, to)
-    driver.wait(lambda: driver.links.process_backlog(0.0) or len(driver.fed) == len(messages), "all messages")
+    driver.wait(lambda: len(driver.fed) == len(messages), "all messages")
     heard = [event for event in driver.fed if isinstance(event, e.Dhcp6Received)]
     assert [event.data for event in heard].index(messages[-1]) < 130
     assert {event.mac.hex(":") for event in heard} == {mac(CLIENT)}

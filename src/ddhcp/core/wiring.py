@@ -35,6 +35,7 @@ from .clients.admission.gate import Admission
 from .clients.admission.load_balancing import LoadBalancer
 from .clients.admission.rate_limits import RateLimits
 from .clients.admission.relay_filter import RelayFilter
+from .clients.admission.triage import Triage
 from .clients.allocation.address_search import AddressSearch
 from .clients.allocation.allocator import Allocator
 from .clients.allocation.commit import LeaseCommitter
@@ -274,6 +275,7 @@ class Components(State):
         rate_limits = RateLimits(self)
         self.relays = RelayFilter(self, policies)
         self.load_balancer = LoadBalancer(self, standing, self.address_space, policies)
+        self.triage = Triage(self, policies, self.relays, self.load_balancer)
         admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies4)
 
         # clients: conflict detection

@@ -11,6 +11,7 @@ from ddhcp.core.bindings.lease_time import FIRST_LEASE_S
 from ddhcp.core.clients.admission.rate_limits import INFORM_BURST
 from ddhcp.core.clients.dhcp6 import transactions
 from ddhcp.core.policy import Limits, Policy, PrefixPool, Reservation, Subnet6
+from ddhcp.core.priorities import NEW, RENEWING
 from ddhcp.dhcp6 import Ia, Message, Relay
 from ddhcp.dhcp6 import constants as c
 from support.dhcp6 import NA, PD, SUBNET, Lan6, address, addresses, prefix, valid
@@ -142,7 +143,7 @@ def test_only_the_holder_of_a_lease_has_priority():
     client = lan.client()
     client.boot()
     renewals = [Message(c.REBIND, 1, {c.OPT_CLIENT_ID: each}, client.ias) for each in (client.duid, duid(9))]
-    assert [lan.nodes[0].is_known(datagram(each)) for each in renewals] == [True, False]
+    assert [lan.nodes[0].place_of(datagram(each), lan.now)[0] for each in renewals] == [RENEWING, NEW]
 
 
 @pytest.mark.slow

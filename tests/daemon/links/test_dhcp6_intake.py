@@ -4,8 +4,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core.events import Dhcp6Received
-from ddhcp.daemon.links.dhcp6.backlog import Backlog
-from ddhcp.daemon.links.receive_queue import MAX_WAITING, SHARE
 from ddhcp.daemon.runtime.muted_senders import MutedSenders
 from ddhcp.dhcp6 import MAX_RELAYS, Message, Relay
 from ddhcp.dhcp6 import constants as c
@@ -21,20 +19,9 @@ def received(kind: int, client: int, relays: int = 1) -> Dhcp6Received:
 @given(st.integers(0, MAX_RELAYS), st.sampled_from(c.REQUEST_TYPES), st.integers(0, 400))
 def test_type_and_client_are_found_behind_relays(relays: int, kind: int, cut: int) -> None:
     data, duid = received(kind, 5, relays).data, (5).to_bytes(10, "big")
-    assert summarise(data) == (kind, duid)
+    assert summarise(data) == (kind, duid, b"")
     assert link_addresses(data) == [1] * relays
     assert duid.startswith(summarise(data[:cut])[1])
-
-
-def test_renewals_go_first_but_no_client_crowds_out_the_others() -> None:
-    backlog = Backlog(lambda event: summarise(event.data)[1] != (4).to_bytes(10, "big"))
-    backlog.put([received(c.SOLICIT, client) for client in range(MAX_WAITING + 5)], 0.0)
-    backlog.put([received(c.RENEW, 1) for _ in range(1000)], 0.0)
-    backlog.put([received(c.RENEW, 4), received(c.REQUEST, 3), received(c.REBIND, 2)], 0.0)
-    batch = backlog.take(2.0, is_flooded=True)
-    kinds = [summarise(event.data)[0] for event in batch]
-    assert kinds[: SHARE + 3] == [c.RENEW] * SHARE + [c.REBIND, c.REQUEST, c.SOLICIT]
-    assert (backlog.dropped, batch[0].waited_s) == (6, 2.0), "a Renew without a lease counts as new"
 
 
 def test_a_fatal_message_mutes_its_client_and_not_its_relay() -> None:

@@ -27,7 +27,7 @@ from .client_link import ClientSockets, client_link, describe_socket_error
 from .dhcp6_status import Dhcp6Status
 from .host_network import SURVEY
 from .icmp_probe import IcmpProber
-from .intake import Intake, received
+from .intake import Intake, Intakes, received
 from .interfaces import Interface, get_interface
 from .link_states import UP, LinkStates, interface_fault
 from .miswiring import dead_port_advice
@@ -35,7 +35,6 @@ from .netlink import ChangeMonitor
 from .next_node import NextNode
 from .peer_links import PeerLinks
 from .pending_probes import Prober
-from .receive_queue import ReceiveQueue
 from .routed_replies import RoutedReplies
 from .routes import ReversePathCheck, carrier_of
 
@@ -58,11 +57,11 @@ Feed = Callable[[e.Event, float], None]
 class Links:
     """Manages the client links of one node, and drives its links to ``peers``.
 
-    Sockets are registered in ``selector`` with callbacks that take the time. The constructor takes these functions:
+    Sockets are registered in ``selector`` with callbacks that take the time. Client messages wait in ``intakes``.
+    The constructor takes these functions:
 
     * ``feed(event, now)`` passes an event to the core.
     * ``detect_defaults(interface)`` detects default routers and DNS servers; None disables that.
-    * ``is_known(event)`` recognises existing clients, which have priority under overload.
     * ``on_network(interface)`` is called when a client interface's addresses change.
     * ``policy()`` returns the subnets and other DHCP settings in force.
     * ``lacks_policy(interface)``: whether the interface must wait until the shared configuration brings its subnet.
@@ -79,10 +78,10 @@ class Links:
         feed: Feed,
         *,
         peers: PeerLinks,
+        intakes: Intakes,
         client_interfaces: Iterable[str],
         counters: MutableMapping[str, int],
         detect_defaults: Callable[[Interface], Surroundings] | None = None,
-        is_known: Callable[[e.DhcpReceived | e.Dhcp6Received], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
         policy: Callable[[], Policy] = Policy,
         lacks_policy: Callable[[Interface], bool] = lambda interface: False,
@@ -111,7 +110,7 @@ class Links:
         self.client_names = self._listed  # the listed interfaces and the found ones
         self._clients: dict[str, ClientSockets] = {}
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
-        self._is_known = is_known
+        self.intakes = intakes
         self._reverse_path = ReversePathCheck()
         self._intakes: dict[str, Intake[e.DhcpReceived]] = {}
         self._states = LinkStates("client", log, counters)
@@ -152,7 +151,7 @@ class Links:
         from .dhcp6.links6 import Links6  # a DHCPv4 server does not load it
 
         if self._links6 is None:
-            self._links6 = Links6(self._selector, self._log, self._feed, self._counters, self._policy, self._is_known)
+            self._links6 = Links6(self._selector, self._log, self._feed, self._counters, self._policy, self.intakes)
         return self._links6
 
     def clients_without_policy(self) -> list[str]:
@@ -162,14 +161,14 @@ class Links:
     def adopt_client(self, sockets: ClientSockets) -> None:
         """Serve DHCP on an interface whose sockets are open already."""
         self._clients[sockets.interface.name] = sockets
-        self._intakes[sockets.interface.name] = Intake(sockets, ReceiveQueue(self._is_known), self._counters)
+        self._intakes[sockets.interface.name] = Intake(self.intakes, sockets, partial(self._deliver, sockets))
         if sockets.shares_port:
             self._log.write(logging.WARNING, "dhcp-port-shared", {"interface": sockets.interface.name})
         self._watch_client(sockets)
 
     def _watch_client(self, sockets: ClientSockets) -> None:
         for descriptor in sockets.descriptors:
-            self._watch(descriptor, partial(self._on_dhcp, sockets))
+            self._watch(descriptor, self._intakes[sockets.interface.name].read)
 
     def _unwatch_client(self, sockets: ClientSockets) -> None:
         for descriptor in sockets.descriptors:
@@ -314,13 +313,12 @@ class Links:
             for error in self._icmp.flush():
                 self._states.send_failed(error)
 
-    def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
-        """Pass the next batch of DHCPv4 messages from an interface to the core.
+    def _deliver(self, sockets: ClientSockets, events: list[e.DhcpReceived], now: float) -> None:
+        """Pass DHCPv4 messages from an interface to the core.
 
         A relayed message is marked ``is_astray`` if the routes to its relay agent use only other interfaces, which
         suggests a forged giaddr.
         """
-        events = self._intakes[sockets.interface.name].take(now)
         feed = self._feed
         # VRRP puts a virtual address on a macvlan device. Unicasts to it count as received on the parent interface.
         carrier = carrier_of(sockets.interface, (each.interface for each in self._clients.values()))
@@ -338,20 +336,6 @@ class Links:
                     is_astray = self._reverse_path.leads_elsewhere(int.from_bytes(giaddr, "big"), carrier.index, now)
                 event.is_astray = is_astray
             feed(event, now)
-
-    @property
-    def has_backlog(self) -> bool:
-        """Whether client messages are queued for :meth:`process_backlog`."""
-        if any(intake.has_backlog for intake in self._intakes.values()):
-            return True
-        return self._links6 is not None and self._links6.has_backlog
-
-    def process_backlog(self, now: float) -> None:
-        """Handle the next batch of queued client messages."""
-        for name in [name for name, intake in self._intakes.items() if intake.has_backlog]:
-            self._on_dhcp(self._clients[name], now)
-        if self._links6 is not None:
-            self._links6.process_backlog(now)
 
     # --- interfaces -----------------------------------------------------------------------------
 
@@ -469,4 +453,4 @@ class Links:
         self._unwatch_client(sockets)
         sockets.close()
         del self._clients[sockets.interface.name]
-        del self._intakes[sockets.interface.name]
+        self._intakes.pop(sockets.interface.name).close()

@@ -103,19 +103,6 @@ def test_the_per_mac_limit_applies_to_every_way_of_leasing(way: str) -> None:
     assert 0 < sum(lease.state == "leased" for lease in segment.node.leases()) <= 4
 
 
-def test_a_client_counts_as_known_only_with_its_own_address_and_link() -> None:
-    segment = Segment()
-    bound, other = segment.lease(1), segment.lease(2)
-    said = (
-        (discover(1), True), (discover(3), False), (request(1, ciaddr=bound), True), (request(1, ciaddr=other), False),
-        (request(1, ciaddr=address("192.0.2.1")), False), (discover(1, giaddr=RELAY), False),
-    )  # fmt: skip
-    for message_, is_known in said:
-        event = e.DhcpReceived(segment.link.name, message_.encode(), 0, SERVER)
-        assert segment.node.is_known(event) is is_known, message_
-    assert not segment.node.is_known(e.DhcpReceived(segment.link.name, b"", 0, SERVER))
-
-
 # -- forged RELEASE and DECLINE ----------------------------------------------------------------------------------
 
 
