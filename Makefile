@@ -35,7 +35,7 @@ BENCH_ARGS ?=
 export DDHCP_REPETITIONS ?= 1
 for_repetitions = $(if $(filter 0,$(DDHCP_REPETITIONS)),,$1)
 SOURCES := $(shell find src/ddhcp -name '*.py')
-SCRIPTS = $(shell grep -rlIE '^.(!.*[/ ](ba)?sh$$|!/bin/sh| shellcheck shell=)' .ci model packaging tools)
+SCRIPTS = $(shell grep -rlIE '^.(!.*[/ ](ba)?sh$$|!/bin/sh| shellcheck shell=)' .ci install model packaging tools)
 
 # tools/unpack puts the programs that tests and builds need here. Nothing is installed on the host.
 export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
@@ -74,12 +74,10 @@ $(VENV)/%.stamp: $(VENV)/test.stamp
 	@$(call install_group,$*)
 	@tools/as-owner touch $@
 
-# The libraries of the wheel, and of 0.15's Debian package, so that the tests of an installation need no network.
+# The libraries of the wheel, so that the tests of an installation need no network.
 DOWNLOAD := download --quiet --disable-pip-version-check --dest build/wheels --require-hashes -r
 build/wheels.stamp: $(VENV)/runtime.stamp
 	@$(BIN)/pip $(DOWNLOAD) requirements/runtime.lock
-	@git show 85f285f1:requirements/runtime.lock >build/former.lock
-	@$(BIN)/pip --python /usr/bin/python3 $(DOWNLOAD) build/former.lock
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.

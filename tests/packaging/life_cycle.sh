@@ -1,6 +1,5 @@
-# The life of a server that uv has installed from /root/ddhcp, under systemd. See test_wheel.py, which sets:
+# The life of a server that ./install has installed from /root/ddhcp, under systemd. See test_wheel.py, which sets:
 #   UPGRADE, RESTART, ...   the manual's commands
-#   INSTALL, FROM_PIPX      the last release's installation, and the changelog's step from that
 #   LAST_RELEASE            the version of the clone's previous commit
 #   NOTIFY                  flags of ddhcp init for alerts
 #   PARTNER_PROGRAMS        the second server's own installation, which stays as it is
@@ -27,6 +26,19 @@ serves_alone() {
     for port in 0 $((4 - $1)); do outside bridge link set dev "$port-eth0" isolated off; done
 }
 
+replace_the_server() {
+    eventually reports env 's["stop"]["safe"]'
+    systemctl kill --signal=KILL ddhcp@lan
+    systemctl disable --now ddhcp@lan
+    rm -r /etc/ddhcp /var/lib/ddhcp /etc/systemd/system/ddhcp@.service
+    systemctl daemon-reload
+    eventually reports partner 's["redundancy"]["peers"][0]["state"] == "unreachable"'
+    JOIN=$(partner sh -ec "$REPLACE" | grep -o 'ddhcp join .*')
+    $JOIN
+    systemctl is-enabled ddhcp@lan
+    serves_alone 2
+}
+
 : Migrate from dnsmasq, with alerts
 cat >/etc/dnsmasq.conf <<END
 port=0
@@ -51,50 +63,7 @@ partner $(ddhcp init --notify none --json | field join_command)
 serves_alone 2
 
 : Replace the dead server by one with its name and address
-eventually reports env 's["stop"]["safe"]'
-systemctl kill --signal=KILL ddhcp@lan
-systemctl disable --now ddhcp@lan
-rm -r /etc/ddhcp /var/lib/ddhcp /etc/systemd/system/ddhcp@.service
-systemctl daemon-reload
-eventually reports partner 's["redundancy"]["peers"][0]["state"] == "unreachable"'
-JOIN=$(partner sh -ec "$REPLACE" | grep -o 'ddhcp join .*')
-$JOIN
-systemctl is-enabled ddhcp@lan
-serves_alone 2
-
-: Uninstall
-sh -ec "$UNINSTALL"
-partner sh -ec "$RETIRE"
-serves_alone 3
-reports partner 'not s["redundancy"]["peers"]'
-[ -s /var/lib/ddhcp/lan/leases.sqlite ]
-sh -ec "$PURGE"
-[ -z "$(find /etc /usr/local/bin /usr/local/share /var/lib -name 'ddhcp*')" ]
-
-: Install the last release, and upgrade
-git clean -qfdx
-git reset -q --hard HEAD~
-sh -ec "$INSTALL"
-$JOIN
-reports env "s['version'] == '$LAST_RELEASE'"
-serves_alone 2
-sh -ec "$BACKUP"
-git pull
-sh -ec "$FROM_PIPX"
-[ ! -e /opt/pipx/venvs/ddhcp ]
-reports env "s['version'] != '$LAST_RELEASE'"
-serves_alone 2
-sh -ec "$UPGRADE"
-serves_alone 2
-for command in status leases check; do  # their modules are imported after the files were replaced
-    ddhcpctl $command >/root/said 2>&1 || true
-    [ -z "$(grep -E 'classic daemon|Traceback' /root/said)" ]
-done
-sh -ec "$RESTART"
-reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
-eventually has_partner env
-serves_alone 2
-diff -rq --exclude=__pycache__ --exclude=README.md --exclude=sim src/ddhcp /usr/local/share/uv/tools/ddhcp/lib/*/site-packages/ddhcp
+replace_the_server
 
 : Downgrade with the partner out of reach, so that leases and configuration come from the disk alone
 ddhcp init --yes --answer-dns
@@ -115,3 +84,39 @@ outside ip link set 2-eth0 master eth0
 eventually has_partner env
 serves_alone 2
 serves_alone 3
+
+: Upgrade a server that the last release has installed and set up, under a strict umask
+replace_the_server
+reports env "s['version'] == '$LAST_RELEASE'"
+sh -ec "$BACKUP"
+DAEMON=$(systemctl show --property=MainPID ddhcp@lan)
+(umask 027; sh -ec "$UPGRADE") >/root/said
+grep -Fx "  $(head -1 <<<"$RESTART")" /root/said
+[ "$(systemctl show --property=MainPID ddhcp@lan)" = "$DAEMON" ]
+serves_alone 2
+for command in status leases check; do  # their modules are imported after the files were replaced
+    ddhcpctl $command >/root/said 2>&1 || true
+    [ -z "$(grep -E 'classic daemon|Traceback' /root/said)" ]
+done
+
+: The check refuses the restart while the service cannot read a file
+MODULE=$(echo /usr/local/share/uv/tools/ddhcp/lib/*/site-packages/ddhcp/core/node.py)
+chmod o= "$MODULE"
+sh -ec "$RESTART" 2>&1 | grep "who cannot access $MODULE"
+[ "$(systemctl show --property=MainPID ddhcp@lan)" = "$DAEMON" ]
+chmod o=r "$MODULE"
+sh -ec "$RESTART"
+reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
+eventually has_partner env
+serves_alone 2
+diff -rq --exclude=__pycache__ --exclude=README.md --exclude=sim src/ddhcp /usr/local/share/uv/tools/ddhcp/lib/*/site-packages/ddhcp
+
+: Uninstall
+./install --remove 2>&1 | grep "stop the server first: systemctl disable --now ddhcp@lan$"
+sh -ec "$UNINSTALL"
+partner sh -ec "$RETIRE"
+serves_alone 3
+reports partner 'not s["redundancy"]["peers"]'
+[ -s /var/lib/ddhcp/lan/leases.sqlite ]
+sh -ec "$PURGE"
+[ -z "$(find /etc /usr/local/bin /usr/local/share /var/lib -name 'ddhcp*')" ]

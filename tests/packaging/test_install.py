@@ -32,7 +32,7 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(install, "_SYSTEMD", tmp_path)
     monkeypatch.setattr(install, "_SERVICE", service)
     monkeypatch.setattr(install, "_files", lambda: [(SOURCES / name, path) for name, path in service.items()])
-    monkeypatch.setattr(install, "_require_readable", lambda programs: None)
+    monkeypatch.setattr(install.service_access, "obstacle", lambda: None)
     (tmp_path / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n")
     (tmp_path / "etc/group").write_text("root:x:0:\n")
     return tmp_path
