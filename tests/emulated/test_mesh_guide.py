@@ -6,12 +6,10 @@ import sys
 
 import pytest
 
-from support import releases
 from support.emulated.machine import Client, Host
 from support.emulated.radio import Air, Router
 from support.machine import ROOT
 from support.mesh_guide import LAYOUTS, command, join_command
-from support.mesh_recipe.steps import RECIPE
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated, pytest.mark.repetition]
 
@@ -24,13 +22,12 @@ def told(client):
     return client.read("options").strip().split("/")
 
 
-def test_a_mesh_built_by_the_guide_keeps_its_devices_online_on_radios(tmp_path):
-    releases.extract("0.10.0", tmp_path, (RECIPE,))
+def test_a_mesh_built_by_the_guide_keeps_its_devices_online_on_radios():
     compileall.compile_dir(ROOT / "src", quiet=1)  # or the machine would, slowly
     path = f"PATH=/usr/bin:/usr/sbin:{ROOT}/build/programs/bin"
     modules = f"PYTHONPATH={ROOT}/src:{ROOT}/tests"
     story = ("env", path, modules, sys.executable, "-m", "support.mesh_recipe.radio_story")
-    subprocess.run([ROOT / "tools" / "vm", "--virtual-time", *story, tmp_path], stdin=subprocess.DEVNULL, check=True)
+    subprocess.run([ROOT / "tools" / "vm", "--virtual-time", *story], stdin=subprocess.DEVNULL, check=True)
 
 
 def test_a_client_reaches_the_outside_again_after_its_gateway_dies(machine):

@@ -22,13 +22,12 @@ def stack(isolated: None) -> ExitStack:
 
 
 def test_a_mesh_built_by_the_guide_keeps_its_devices_online(stack: ExitStack, tmp_path: Path) -> None:
-    releases.extract("0.11.0", tmp_path, (RECIPE,))
+    releases.extract(releases.LATEST, tmp_path, (RECIPE,))
     with stack:
         story.play(Village(stack, tmp_path), release=tmp_path)
 
 
 @pytest.mark.repetition
 def test_an_upgraded_mesh_survives_the_failures_of_two_uplinks(stack: ExitStack, tmp_path: Path) -> None:
-    releases.extract("0.10.0", tmp_path, (RECIPE,))
     with stack:
-        uplinks.play(Village(stack, tmp_path), release=tmp_path)
+        uplinks.play(Village(stack, tmp_path))

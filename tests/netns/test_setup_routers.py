@@ -1,4 +1,4 @@
-"""A router and its partners give devices what the set-up has printed, after a power cut and beside version 0.9."""
+"""A router and its partners give devices what the set-up has printed, after a power cut and with old files."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing

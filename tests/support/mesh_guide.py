@@ -6,7 +6,6 @@ from pathlib import Path
 _ROOT = Path(__file__).resolve().parents[2]
 _GUIDE = _ROOT / "docs" / "how-to" / "mesh.md"
 LAYOUTS = _GUIDE.with_name("mesh-layouts.md")
-CHANGELOG = _ROOT / "CHANGELOG.md"
 
 
 def command(start: str, page: Path = _GUIDE) -> str:

@@ -367,7 +367,7 @@ def test_hundreds_of_missing_nodes_are_fetched_once_and_enter_neither_store_nor_
 def test_a_starting_node_passes_over_peers_that_ignore_its_question():
     mesh = Mesh()
     mesh.kill_mill()
-    for number in (1, 2):  # as version 0.8 does
+    for number in (1, 2):
         intercept(mesh, number, lambda memo: isinstance(messages.read(memo.data), messages.SightingsRequest))
     mesh.boot(0)
     assert mesh.texts([0]) == {WITHOUT_MILL}

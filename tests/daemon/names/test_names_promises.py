@@ -38,7 +38,7 @@ def test_the_first_use_times_load_completely() -> None:
 
 def test_peer_messages_keep_their_encoding() -> None:
     released = [bytes.fromhex(line) for line in (RELEASE / "name-messages.txt").read_text().split()]
-    released[0] += b"\6"  # version 0.14 asks for IPv6 too
+    released[0] += b"\6"  # a request has since gained this byte
     expected: list[messages.Message] = [
         messages.NamesRequest(7, 1 << 32),
         messages.NamesReply(7, 9, (NamedLease(0x0A000081, "laptop", LAPTOP, b"id", False, 1, 90, 400),)),

@@ -1,17 +1,15 @@
 """The story in the emulator, where the nodes 2, 3 and 4 form a chain of 802.11s and batman-adv.
 
-The argument is a directory with the release 0.10. The limits are in virtual time.
+The limits are in virtual time.
 """
 
-import shutil
-import sys
 import tempfile
 import time
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from support.mesh_guide import CHANGELOG, block
+from support.mesh_guide import block
 
 from . import steps
 from .on_radios import RadioNode, Station, keep_programs_in_memory, load_drivers
@@ -24,27 +22,21 @@ recovery = partial(steps.recovery, limit_s=60)
 class Story:
     """Both ends of the chain have a line. The phone stays in the middle between the chapters."""
 
-    def __init__(self, village: Village, release: Path) -> None:
+    def __init__(self, village: Village) -> None:
         self.village = village
         self.nodes = [RadioNode(village, number, has_line=number != 3) for number in (2, 3, 4)]
         self.first, self.middle, self.second = self.nodes
         for node in self.nodes:
-            is_old = node is self.middle
-            steps.wire(node, 'MESH_PORTS="wlan1 eth1"', release if is_old else None)
-            if is_old:
-                shutil.copy(release / steps.RECIPE / "hostapd.conf", node.machine.path("/etc/hostapd"))
-                node.run("systemctl enable --now hostapd")
-            else:
-                node.run(block("unmask hostapd"))
+            steps.wire(node, 'MESH_PORTS="wlan1 eth1"')
+            node.run(block("unmask hostapd"))
         steps.set_up_ddhcp(self.nodes)
         self.phone, self.printer = Station(village, 1, at=self.middle), Station(village, 2, at=self.second)
         self.devices = [self.phone, self.printer]
         expect_online(self.devices)
 
     def upgrade(self) -> None:
-        with recovery("The middle node is upgraded from 0.10", self.devices):
+        with recovery("The middle node is upgraded", self.devices):
             steps.upgrade(self.middle)
-            self.middle.run(block("ap_isolate", CHANGELOG))
         steps.expect_answers_to_probes(self.printer, self.first)
 
     def cut_power(self) -> None:
@@ -134,4 +126,4 @@ if __name__ == "__main__":
     keep_programs_in_memory()
     load_drivers()
     with ExitStack() as stack:
-        Story(Village(stack, Path(tempfile.mkdtemp(dir="/run"))), Path(sys.argv[1])).play()
+        Story(Village(stack, Path(tempfile.mkdtemp(dir="/run")))).play()

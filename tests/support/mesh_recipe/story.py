@@ -19,7 +19,7 @@ _TYPO = "echo UPLINK=Yes >>/etc/default/mesh-node"
 
 
 def play(village: Village, release: Path) -> None:
-    """``release``: the files of 0.11, with which one node begins."""
+    """``release``: the files of the latest release, with which one node begins."""
     uplink, middle, far = nodes = [BridgedNode(village, number, has_line=True) for number in (2, 3, 4)]
     households.add_resolvconf(uplink)
     for node in nodes:

@@ -1,7 +1,6 @@
-"""A mesh of 0.10 is upgraded node by node, gets a second uplink, and meets one failure after another."""
+"""A mesh is upgraded node by node, gets a second uplink, and meets one failure after another."""
 
 from functools import partial
-from pathlib import Path
 
 from .on_bridge import BridgedNode
 from .steps import await_test, expect_alive, expect_online, offer_uplink, recovery, set_up_ddhcp, upgrade, wire
@@ -11,10 +10,10 @@ _LAST_ADDRESS = "10.0.255.254"  # an existing mesh may use any address of its ne
 _ELECTION_S = 25  # longer than a standby waits before it takes over
 
 
-def play(village: Village, release: Path) -> None:
+def play(village: Village) -> None:
     first, plain, second = nodes = [BridgedNode(village, number, has_line=number != 3) for number in (2, 3, 4)]
     for node in nodes:
-        wire(node, release=release)
+        wire(node)
     set_up_ddhcp(nodes)
     devices = [Device(village, node.number, at=node) for node in nodes]
     phone = devices[1]

@@ -12,11 +12,11 @@ _RULES = ("not fwmark 51820 table 51820", "table main suppress_prefixlength 0") 
 
 
 def upgrade_beside_a_vpn(village: Village, uplink: Node, node: Node, device: Device) -> None:
-    step("A node with a VPN is upgraded from 0.11, which has accepted a bridge as a port")
+    step("A node with a VPN is upgraded, after a port that was missing has turned out to be a bridge")
     node.run("""
-        ip link add br0 type bridge
         echo 'CLIENT_PORTS="br0 lan0"' >>/etc/default/mesh-node
-        ! mesh-node
+        mesh-node
+        ip link add br0 type bridge
     """)
     with _vpn(village, node):
         node.network.run("ip link set lan0 nomaster")  # as after a boot

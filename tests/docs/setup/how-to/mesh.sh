@@ -1,4 +1,4 @@
-# The recipe has a test of its own. The other commands run on the wiring of version 0.9, with bat0 beside the bridge.
+# The recipe has a test of its own. The other commands run on a simpler wiring, with bat0 beside the bridge.
 ip link add br-client address 02:00:0a:cc:e5:50 up type bridge
 ip address add 10.0.128.1/17 dev br-client
 ip link set lan0 master br-client up
