@@ -26,19 +26,6 @@ serves_alone() {
     for port in 0 $((4 - $1)); do outside bridge link set dev "$port-eth0" isolated off; done
 }
 
-replace_the_server() {
-    eventually reports env 's["stop"]["safe"]'
-    systemctl kill --signal=KILL ddhcp@lan
-    systemctl disable --now ddhcp@lan
-    rm -r /etc/ddhcp /var/lib/ddhcp /etc/systemd/system/ddhcp@.service
-    systemctl daemon-reload
-    eventually reports partner 's["redundancy"]["peers"][0]["state"] == "unreachable"'
-    JOIN=$(partner sh -ec "$REPLACE" | grep -o 'ddhcp join .*')
-    $JOIN
-    systemctl is-enabled ddhcp@lan
-    serves_alone 2
-}
-
 : Migrate from dnsmasq, with alerts
 cat >/etc/dnsmasq.conf <<END
 port=0
@@ -63,7 +50,16 @@ partner $(ddhcp init --notify none --json | field join_command)
 serves_alone 2
 
 : Replace the dead server by one with its name and address
-replace_the_server
+eventually reports env 's["stop"]["safe"]'
+systemctl kill --signal=KILL ddhcp@lan
+systemctl disable --now ddhcp@lan
+rm -r /etc/ddhcp /var/lib/ddhcp /etc/systemd/system/ddhcp@.service
+systemctl daemon-reload
+eventually reports partner 's["redundancy"]["peers"][0]["state"] == "unreachable"'
+JOIN=$(partner sh -ec "$REPLACE" | grep -o 'ddhcp join .*')
+$JOIN
+systemctl is-enabled ddhcp@lan
+serves_alone 2
 
 : Downgrade with the partner out of reach, so that leases and configuration come from the disk alone
 ddhcp init --yes --answer-dns
@@ -86,7 +82,11 @@ serves_alone 2
 serves_alone 3
 
 : Upgrade a server that the last release has installed and set up, under a strict umask
-replace_the_server
+systemctl disable --now ddhcp@lan
+rm -r /etc/ddhcp /var/lib/ddhcp
+partner sh -ec "$RETIRE"
+$JOIN
+serves_alone 2
 reports env "s['version'] == '$LAST_RELEASE'"
 sh -ec "$BACKUP"
 DAEMON=$(systemctl show --property=MainPID ddhcp@lan)
