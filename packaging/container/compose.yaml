@@ -15,7 +15,7 @@ services:
       - state:/var/lib/ddhcp
     init: true # reaps processes that hooks leave behind
     restart: always # also at boot; a drained server keeps its container running, so it is not restarted
-    stop_grace_period: 15s
+    stop_grace_period: 60s
     healthcheck:
       test: ddhcpctl status --json | grep -Eq '"health":\s*"(ok|warning)"'
       interval: 30s
