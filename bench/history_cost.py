@@ -15,7 +15,6 @@ from pathlib import Path
 from unittest.mock import patch
 
 from ddhcp.core.effects import SavePast
-from ddhcp.core.records import StoredPast
 from ddhcp.daemon.cluster.messages import HISTORY_PER_MESSAGE
 from ddhcp.primitives.identifiers import Address
 from ddhcp.store import history_writer
@@ -28,6 +27,7 @@ SENSOR_EVERY_S = 180
 GUEST_ADDRESSES = 1000
 SKEWED = Address(0x0A000001)
 SENSOR, LAPTOP = b"sensor", b"laptop"
+NO_DETAILS = (b"", b"", b"", b"")
 REPEATS = 3
 
 Period = tuple[Address, bytes, bytes, float]  # the address, MAC address, name and beginning of a lease of ten seconds
@@ -45,7 +45,7 @@ def _sensor(began_at: float) -> list[Period]:
 
 
 def _fill(path: Path, periods: list[Period]) -> None:
-    """Store the periods, and a running lease of each address in the journal, as on the first day after a boot."""
+    """Store the periods, and a recent row of each address, as on the first day after a boot."""
     SqliteStore(path).close()
     with closing(sqlite3.connect(path)) as db, db:
         columns = "address, mac, hostname, began_at, heard_at, ended_at"
@@ -53,12 +53,12 @@ def _fill(path: Path, periods: list[Period]) -> None:
     now = boot_time()
     addresses = {address for address, *_ in periods}
     with closing(SqliteStore(path)) as store:
-        store.commit([SavePast(StoredPast(x, SENSOR, now, now + 3600, is_since_boot=True), 0.0) for x in addresses])
+        store.commit([SavePast((x, SENSOR, now, now, now + 3600, *NO_DETAILS), True) for x in addresses])
 
 
 def _copy(path: Path, periods: list[Period]) -> None:
     """Commit a peer's periods, one page at a time."""
-    copies = [SavePast(StoredPast(address, mac, at + 10, at + 10, began_at=at), 0.0) for address, mac, _, at in periods]
+    copies = [SavePast((address, mac, at, at + 10, at + 10, *NO_DETAILS)) for address, mac, _, at in periods]
     with closing(SqliteStore(path)) as store:
         for first in range(0, len(copies), HISTORY_PER_MESSAGE):
             store.commit(copies[first : first + HISTORY_PER_MESSAGE])

@@ -7,8 +7,7 @@ from dataclasses import FrozenInstanceError
 import pytest
 
 from ddhcp.core import NodeConfig, Pool
-from ddhcp.core.effects import ForgetLease, SavePast
-from ddhcp.core.records import StoredPast
+from ddhcp.core.effects import ForgetLease
 
 
 def test_a_pool_cannot_be_modified() -> None:
@@ -20,7 +19,7 @@ def test_unfrozen_values_hash_by_their_fields() -> None:
     assert len({ForgetLease(1), ForgetLease(1), ForgetLease(2)}) == 2
 
 
-@pytest.mark.parametrize("value", [NodeConfig(Pool(0x0A000000, 24, 32)), SavePast(StoredPast(1, b"a", 2.0, 3.0), 0.0)])
+@pytest.mark.parametrize("value", [NodeConfig(Pool(0x0A000000, 24, 32)), ForgetLease(1)])
 def test_hashable_values_can_be_copied_and_pickled(value) -> None:
     """The compiled build needs ``ddhcp.primitives.pickling`` for this."""
     assert copy.deepcopy(value) == pickle.loads(pickle.dumps(value)) == value

@@ -27,6 +27,7 @@ of step 6 need your own test. To add a field, follow ``fqdn_flags``:
 """
 
 import contextlib
+import math
 import sqlite3
 from dataclasses import fields, replace
 from pathlib import Path
@@ -36,7 +37,7 @@ import pytest
 from ddhcp.core.effects import SaveLease
 from ddhcp.core.ipv6.binding import Binding6
 from ddhcp.core.pool import FIRST_SLOT
-from ddhcp.core.records import StoredLease
+from ddhcp.core.records import StoredLease, StoredPeriod
 from ddhcp.core.state.lease import LEASED
 from ddhcp.daemon.cluster import messages
 from ddhcp.daemon.cluster.lease_details import FIELDS, lease_of, shortened_end_of
@@ -54,10 +55,12 @@ from support.dhcp6 import PD
 from support.virtual_lan import LEASE_S, VirtualLan
 
 NAMES = [each.name for each in fields(StoredLease)]
+OF_HISTORY = {"period", "recorded_until"}  # in the columns of the period
 WITHOUT_COLUMN = {
     "is_unsent",  # shares the column is_pending
     "ipv6",  # encoded in relay_info
     "released_at",  # shares the column held_until
+    *OF_HISTORY,
 }
 # What one node knows about its own row and its replicas. Each node has its own values.
 OF_ONE_NODE = {"granted_s", "held_until", "allocator", "is_pending", "is_unsent", "has_agreed", "stamp", "peer_stamps"}
@@ -82,6 +85,7 @@ BLANKS = {
     Binding6: Binding6(),
 }
 SAMPLE = replace(StoredLease(**distinct_values(StoredLease)), state="leased", identity=b"\0identifier")
+SAMPLE.recorded_until = -math.inf  # as loaded from a row without a period
 ROWS = [
     replace(SAMPLE, has_agreed=False),
     replace(SAMPLE, state="kept", granted_s=0, held_until=0.0, released_at=50.0, is_pending=False),
@@ -151,7 +155,9 @@ def test_equality_compares_every_field(kind: type) -> None:
     """The other tests of stored leases rely on it."""
     for name, value in distinct_values(kind).items():
         changed = replace(BLANKS[kind])
-        setattr(changed, name, {"ipv6": Binding6(), "released_at": 1.0}.get(name, value))
+        setattr(
+            changed, name, {"ipv6": Binding6(), "released_at": 1.0, "period": StoredPeriod(1, 2, 3)}.get(name, value)
+        )
         assert changed != BLANKS[kind], name
 
 
@@ -171,8 +177,9 @@ def test_every_field_of_a_record_is_encoded_and_renumbered() -> None:
 
 def test_every_field_survives_a_restart_and_reaches_the_partners_store() -> None:
     lan, row = pair_with(SAMPLE)
-    assert differing(row, lan.nodes[0]._leases.row(row.address)) <= {"held_until", "is_unsent"}  # it has been sent
-    assert differing(*(disk.leases[row.address] for disk in lan.disks)) <= OF_ONE_NODE
+    restored = lan.nodes[0]._leases.row(row.address)
+    assert differing(row, restored) <= {"held_until", "is_unsent", *OF_HISTORY}  # it has been sent
+    assert differing(*(disk.leases[row.address] for disk in lan.disks)) <= OF_ONE_NODE | OF_HISTORY
 
 
 def test_the_next_client_of_an_address_inherits_no_field() -> None:

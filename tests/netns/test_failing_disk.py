@@ -23,13 +23,11 @@ from bench.network import CLIENTS_END, inside, realms
 
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
-from ddhcp.core.effects import SavePast
-from ddhcp.core.records import StoredPast
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.store.connection import PAGE_BYTES
 from ddhcp.system.clock import boot_time
 from ddhcp.testbed.waiting import wait_until
-from support.stores import committed
+from support.stores import committed, past
 
 pytestmark = pytest.mark.netns
 
@@ -252,7 +250,7 @@ def test_a_database_lost_at_runtime_is_recreated(site: Site, damage: Callable[[P
 @pytest.mark.slow
 def test_the_status_says_what_a_damaged_history_has_lost(disk: Path) -> None:
     path = disk / "leases.sqlite"
-    committed(path, SavePast(StoredPast(1, b"device", 1.7e9, 1.7e9 + 60), 0.0))
+    committed(path, past(1, b"device", 1.7e9, 1.7e9, 1.7e9 + 60))
     with contextlib.closing(sqlite3.connect(path)) as db:
         (page,) = db.execute("select rootpage from sqlite_schema where name = 'past'").fetchone()
     with open(path, "r+b") as file:

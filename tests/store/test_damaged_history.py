@@ -10,8 +10,8 @@ from contextlib import closing
 
 import pytest
 
-from ddhcp.core.effects import SaveBlock, SaveLease, SavePast, SavePeer
-from ddhcp.core.records import StoredBlock, StoredLease, StoredPast, StoredPeer
+from ddhcp.core.effects import KeepPast, SaveBlock, SaveLease, SavePeer
+from ddhcp.core.records import StoredBlock, StoredLease, StoredPeer
 from ddhcp.store import database, rescue
 from ddhcp.store.backup import copy_database
 from ddhcp.store.committer import Committer
@@ -19,7 +19,7 @@ from ddhcp.store.connection import PAGE_BYTES
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
 from ddhcp.store.writer import WriterThread
-from support.stores import committed, load_store
+from support.stores import committed, load_store, past
 
 PAGE = PAGE_BYTES
 PERIODS = 2000
@@ -42,7 +42,7 @@ def period(number):
     at = FIRST_AT + 600 * number
     hostname = b"n" * 10_000 if number % 500 == 250 else b"laptop-%d" % number
     address = ADDRESSES[number % len(ADDRESSES)]
-    return SavePast(StoredPast(address, number.to_bytes(6), at + 60, at + 60, hostname, began_at=at), 0.0)
+    return past(address, number.to_bytes(6), at, at + 60, at + 60, hostname)
 
 
 @pytest.fixture(scope="module")
@@ -111,7 +111,7 @@ def assert_survives(path, kind):
     assert (found.set_aside, found.was_deleted, found.skipped) == (None, False, 0)
     lost = PERIODS - count(path)
     assert lost <= {"leaf": 100, "interior": PERIODS, "overflow": 2}.get(kind, 0)
-    committed(path, lease(1), *map(period, range(PERIODS, PERIODS + len(ADDRESSES))), SavePast(None, FIRST_AT + 9000))
+    committed(path, lease(1), *map(period, range(PERIODS, PERIODS + len(ADDRESSES))), KeepPast(FIRST_AT + 9000))
     assert len(load_store(path).leases) == len(ADDRESSES) + 1
     assert all(read_periods(path, HistoryQuery(address)) for address in ADDRESSES)
     return found.history_loss, lost

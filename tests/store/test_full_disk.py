@@ -10,11 +10,12 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
-from ddhcp.core.effects import SaveLease, SavePast
-from ddhcp.core.records import StoredLease, StoredPast
+from ddhcp.core.effects import SaveLease
+from ddhcp.core.records import StoredLease
 from ddhcp.store import disk_space
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.location import stored_pool
+from support.stores import past
 
 POOL = Pool(0x0A000000, 24, 32)
 
@@ -75,7 +76,7 @@ def test_renewals_go_on_if_the_disk_fills_while_new_leases_are_in_the_log(path):
 
 def test_the_last_pages_are_left_to_renewals_until_there_is_space_again(path):
     def grant(address, at):
-        return [SaveLease(lease(address, b"%60d" % at)), SavePast(StoredPast(address, at.to_bytes(6), at, None), 0.0)]
+        return [SaveLease(lease(address, b"%60d" % at)), past(address, at.to_bytes(6), at, at, None)]
 
     with contextlib.closing(SqliteStore(path)) as store:
         store.commit(grant(1, 1))

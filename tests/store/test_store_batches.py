@@ -7,13 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from ddhcp.core.effects import ForgetLease, SavePast, SaveReplicaSet, SendMulticast
-from ddhcp.core.records import StoredMember, StoredPast, StoredReplicaSet
+from ddhcp.core.effects import ForgetLease, KeepPast, SaveReplicaSet, SendMulticast
+from ddhcp.core.records import StoredMember, StoredReplicaSet
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.committer import CLOSE_WITHIN_S, Committer
 from ddhcp.store.database import MemoryStore, SqliteStore
 from ddhcp.store.writer import CommitResult, Writer
-from support.stores import committed, load_store
+from support.stores import committed, load_store, past
 
 WRITTEN = CommitResult(is_retry=False, error=None, is_recreated=False, seconds=0.1)
 REPLY = SendMulticast(b"reply", durable=True)
@@ -89,7 +89,7 @@ def test_without_a_disk_a_batch_completes_in_the_next_iteration() -> None:
 
 
 def test_the_history_reaches_the_writer() -> None:
-    effects = [SavePast(StoredPast(1, bytes(6), 2.0, 3.0), 1.0), SavePast(None, 1.0)]
+    effects = [past(1, bytes(6), 1.0, 2.0, 3.0, b"a", b"b", is_since_boot=True), KeepPast(1.0, is_on=False)]
     assert unpack(pack(effects)) == effects
 
 

@@ -10,7 +10,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from operator import attrgetter
 
-MARGIN_S = 3600  # for which a device may be named after the end of its lease
+MARGIN_S = 3600  # the longest break between two leases that a period may hide
 TOGETHER_S = 120  # for which two servers must run for one to learn what the other knows
 ROUNDING_S = 3  # the answers have whole seconds, and so have the messages between servers
 
@@ -72,7 +72,7 @@ class Judge:
                 acks = [message for message in messages if message.mac == device and message.holding]
                 case = f"{each} and {device} at {now:.0f}: {own}"
                 for period in own:
-                    is_end = period["heard_at"] == period["ended_at"]
+                    is_end = period["ended_at"] is not None and not period["at_most"]
                     for renewed_at in [period["began_at"]] + [period["heard_at"]] * (not is_end):
                         assert any(abs(ack.at - renewed_at) <= self._blur_s for ack in acks), (
                             f"no ACK was sent at {renewed_at}; {case}"
@@ -80,9 +80,9 @@ class Judge:
                     span = period["began_at"] - self._blur_s, (period["ended_at"] or now) + self._blur_s
                     within = [ack for ack in acks if span[0] <= ack.at <= span[1]]
                     served_by = {ack.server_name for ack in within}
-                    is_server = any(ack.server == server for ack in within)
-                    assert period["node"] in served_by or (period["node"] is None and not is_server), (
-                        f"served by {served_by}; {case}"
+                    assert period["node"] in {*served_by, None}, f"at={span[0]} served by {served_by}; {case}"
+                    assert not is_end or self._has_ended(period["ended_at"], device, messages), (
+                        f"no end at={period['ended_at']}; {case}"
                     )
                 until = math.inf
                 for ack in reversed(acks):
@@ -91,19 +91,32 @@ class Judge:
                     end = min(last, min(until, ack.holding.ends_at, now) - self._blur_s)
                     if start <= end and self._must_know(server, ack, now):
                         assert _covers(named, start, end), f"a running lease is missing: {ack}; {case}"
-                allowed = [(ack.at - self._blur_s, self._named_until(server, ack, messages, now)) for ack in acks]
-                for start, end in named:
-                    assert _covers(allowed, max(first, start), min(last, end)), f"named without a lease; {case}"
+                for period in own:
+                    # An upper limit may be late by any time, but the device had the address until it was last heard.
+                    sure_until = period["heard_at"] if period["at_most"] else period["ended_at"] or now
+                    for start, end, margin_s in (
+                        (period["began_at"], sure_until, MARGIN_S),
+                        (sure_until, period["ended_at"] or now, math.inf),
+                    ):
+                        limits = (self._named_until(server, ack, messages, now, margin_s) for ack in acks)
+                        allowed = [(ack.at - self._blur_s, limit) for ack, limit in zip(acks, limits, strict=True)]
+                        start, end = max(first, start), min(last, end)
+                        assert start > end or _covers(allowed, start, end), f"no lease at={start}; {case}"
         for period in periods:
             assert any(each.mac == period["mac"] for each in self.messages[period["address"]]), f"invented: {period}"
 
-    def _named_until(self, server, ack, messages, now):
+    def _has_ended(self, at, device, messages):
+        """Whether a lease of a device ran out at a time, or was released, or the next device got the address."""
+        ends = [each.until if each.mac == device else each.at for each in messages]
+        return any(abs(end - at) <= self._blur_s for end in ends)
+
+    def _named_until(self, server, ack, messages, now, margin_s):
         """Return until when a server may name a device because of one ACK."""
-        until = ack.until + MARGIN_S
+        until = ack.until + margin_s
         for later in messages[bisect_right(messages, ack.at, key=attrgetter("at")) :]:
             if later.at >= until:
                 break
-            sooner = later.at + MARGIN_S * (later.mac == ack.mac)
+            sooner = later.at + (margin_s if later.mac == ack.mac else 0)
             if sooner < until and self._must_know(server, later, now):
                 until = sooner
         return until + self._blur_s

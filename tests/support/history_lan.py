@@ -105,8 +105,6 @@ class Daemon:
             self._clock,
             self.stored.history_until,
         )
-        self.runner.listeners.append(self.recorder.on_hook)
-        self.runner.on_end = self.recorder.on_end
         self.runner.on_rows = self.recorder.on_rows
         self.runner.on_memo = self.cluster.receive
         self._node = node
@@ -116,7 +114,7 @@ class Daemon:
         self.runner.feed(event, self._clock())
 
     def start(self, retention_s):
-        self.recorder.start(retention_s, self._clock(), has_history=self.stored.has_history)
+        self.recorder.set_retention(retention_s, self._clock())
 
     def wake(self, now):
         if self._node_due_at <= now:
@@ -196,8 +194,8 @@ class HistoryLan(VirtualLan):
         self._enter(number)
         daemon = self._current.daemon = Daemon(self, number)
         daemon.feed_event(e.ClientLinkUp(self.client_link(number)))
-        daemon.feed_event(daemon.stored.start_event())
         daemon.start(retention_s)
+        daemon.feed_event(daemon.stored.start_event())
         self.feed(number, e.ServerLinkUp(self.server_mac(number), self.addresses[number]))
 
     def set_retention(self, number, retention_s):

@@ -45,11 +45,11 @@ class Server:
         self.log = EventLog(logging.NullHandler(), logging.INFO, lan.time)
         self.shared_config = config_manager(self.node, self.feed_event)
         self.api = build_api(self.node, self, self.log.recent, lan.time)
-        self._store = resources.enter_context(contextlib.closing(SqliteStore(directory / f"store{number}")))
-        self._recorder = HistoryRecorder(self.node, lambda x: self._store.commit([x]), self.api.host_names, lan.time)
+        self.store = resources.enter_context(contextlib.closing(SqliteStore(directory / f"store{number}")))
+        self._recorder = HistoryRecorder(self.node, lambda x: self.store.commit([x]), self.api.host_names, lan.time)
         self._recorder.set_retention(86400, lan.now)
         self.history = History(
-            self.node, self._recorder, self._store.path, lambda work: settled(work()), self.api.cluster, lan.time
+            self.node, self._recorder, self.store.path, lambda work: settled(work()), self.api.cluster, lan.time
         ).answer
         self._socket = directory / f"ctl{number}"
         resources.callback(ctl_daemon.Daemon(self._socket, self._on_request).close)
@@ -65,13 +65,9 @@ class Server:
         return DaemonState("server0", True, ("client0",), (), "sqlite", None, 10.0)
 
     def on_effect(self, effect):
-        if isinstance(effect, f.RunHook):
-            self._recorder.on_hook(effect.arguments)
-        elif isinstance(effect, f.LeaseEnded):
-            self._recorder.on_end(effect)
-        elif isinstance(effect, f.SaveLease):
+        if isinstance(effect, f.SaveLease):
             self._recorder.on_rows(rows := [effect])
-            self._store.commit(rows)
+            self.store.commit(rows)
         elif isinstance(effect, f.Log):
             self.log.write(effect.level, effect.event, effect.fields)
         elif isinstance(effect, f.HeardMemo):

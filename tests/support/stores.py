@@ -4,15 +4,21 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from ddhcp.core.effects import StoreEffect
+from ddhcp.core.effects import SavePast, StoreEffect
 from ddhcp.store.contents import StoreContents
 from ddhcp.store.database import SqliteStore
+from ddhcp.store.periods import HistoryRow
 
 
 def committed(path: Path, *effects: StoreEffect) -> None:
     store = SqliteStore(path)
     store.commit(effects)
     store.close()
+
+
+def past(*fields, is_since_boot: bool = False, **details) -> SavePast:
+    """Return the effect that adds a row to the history. The arguments are those of a ``HistoryRow``."""
+    return SavePast(HistoryRow(*fields, **details)[:9], is_since_boot)
 
 
 def add_old_periods(path: Path, count: int) -> None:

@@ -75,6 +75,11 @@ def _connected(row: Row) -> str:
     return duration(row["there_s"] if row["state"] == "leased" else None)
 
 
+def precision(row: Row) -> str:
+    """Say whether the end of a lease, or of a period of the history, is only an upper limit."""
+    return "at most" if row.get("at_most") else "exact"
+
+
 def _zone(row: Row) -> str:
     return datetime.fromtimestamp(row["expires_at"]).astimezone().strftime("UTC%:z")
 
@@ -148,6 +153,6 @@ def exported(*, ipv6: bool) -> list[Column]:
         *((_DUID, _IAID) if ipv6 else ()),
         Column("label", value_of("label"), is_optional=True),
         Column("zone", _zone),
-        Column("precision", lambda row: "at most" if row.get("at_most") else "exact"),
+        Column("precision", precision),
         *(each for column in _IN_EVERY_LIST for each in column.in_csv or (column,)),
     ]

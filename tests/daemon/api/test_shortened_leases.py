@@ -11,7 +11,6 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.bindings import record_merge
 from ddhcp.core.state.lease import LEASED, Lease
-from ddhcp.store.periods import HistoryRow
 from ddhcp.swarm.sync import AddressRecord
 from support.managed_lan6 import NAMES, ManagedLan6
 from support.repetitions import repeated_after
@@ -324,26 +323,15 @@ def test_a_released_lease_has_no_shortened_end(lan, granter):
 
 @pytest.mark.slow
 @either_granter
-def test_the_history_ends_with_the_lease_also_after_the_hold(lan, granter):
+def test_after_the_hold_the_history_ends_with_the_lease(lan, granter):
     def ends():
         return [row["ended_at"] for each in lan.servers for row in each.ask("history", subject=DEVICE)["history"]]
 
     ends_at = shorten(lan, granter)
     assert ends() == [None, None]
     assert lan.servers[0].ask("history", subject=DEVICE)["history"][0]["heard_at"] <= lan.now
-    for wait_s in (SHORT_S + 10, 2 * LEASE_S):
-        lan.run_for(wait_s)
-        assert ends() == pytest.approx([ends_at] * 2, abs=3)
-
-
-def test_a_shortened_lease_closes_only_an_open_period_of_its_own_device(lan):
-    ends_at = shorten(lan, 0)
-    lan.run_for(SHORT_S + 10)
-    close = lan.servers[0]._recorder.with_shortened_end
-    row = HistoryRow(lan.held[1], mac(1), 1.0, 2.0, None)
-    assert close(row._replace(ended_at=lan.now + 60)).ended_at == pytest.approx(ends_at, abs=3)  # only an estimate
-    for other in (row._replace(ended_at=2.0), row._replace(mac=mac(2))):
-        assert close(other) == other
+    lan.run_for(SHORT_S + 10 + 2 * LEASE_S)
+    assert ends() == pytest.approx([ends_at] * 2, abs=3)
 
 
 def test_a_dhcpv6_lease_is_shortened_too(lan):

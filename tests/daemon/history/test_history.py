@@ -13,11 +13,11 @@ import pytest
 
 from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
-from ddhcp.core.effects import HeardMemo, SavePast, StoreEffect
+from ddhcp.core.effects import HeardMemo, KeepPast, SavePast, StoreEffect
 from ddhcp.core.ipv6.holder import holder_key
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.ipv6.slots import slot_of
-from ddhcp.core.records import StoredLease, StoredPast
+from ddhcp.core.records import StoredLease
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.cluster.history_exchange import HistoryExchange
@@ -28,16 +28,15 @@ from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.settings import schema
-from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
 from ddhcp.store.history import CLOCK, PRESENT, HistoryQuery, read_periods
-from ddhcp.store.periods import HistoryRow
+from ddhcp.store.periods import HistoryRow, end_mark
 from ddhcp.swarm import MAX_MEMO_BYTES
 from ddhcp.system.clock import boot_time
 from support.api_host import CONFIG, SERVER_ID, client, lease
 from support.cluster import KEYED, Cluster, intercept, pass_time
 from support.history_lan import replace_clocks
-from support.stores import committed, load_store
+from support.stores import committed, count_periods, load_store, past
 
 PHONE, PRINTER = bytes((2, 0, 0, 0, 0, 1)), bytes((2, 0, 0, 0, 0, 2))
 ADDRESS = 0x0A000307
@@ -47,7 +46,7 @@ DAY_S = 86400
 def seen(
     at: float, mac: bytes = PHONE, *, until: float | None = None, is_end: bool = False, port: bytes = b""
 ) -> SavePast:
-    return SavePast(StoredPast(ADDRESS, mac, at, until, circuit_id=port, kind="exact-end" if is_end else "ack"), 0.0)
+    return past(*end_mark(ADDRESS, mac, at)[:5]) if is_end else past(ADDRESS, mac, at, at, until, circuit_id=port)
 
 
 def read(path: Path, subject: int | bytes, at: int | None = None) -> list[HistoryRow]:
@@ -57,12 +56,11 @@ def read(path: Path, subject: int | bytes, at: int | None = None) -> list[Histor
 
 def test_history_is_queried_by_address_mac_and_time(tmp_path: Path) -> None:
     path = tmp_path / "store"
-    committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER, until=400))
-    committed(path, seen(350, PRINTER))
+    committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER, until=400), seen(350, PRINTER))
     assert read(path, ADDRESS, 160) == [HistoryRow(ADDRESS, PHONE, 100, 200, 200)]
     assert read(path, ADDRESS, 250) == []
     assert read(path, PRINTER) == [HistoryRow(ADDRESS, PRINTER, 300, 350, None)]
-    assert [past.mac for past in read(path, ADDRESS)] == [PRINTER, PHONE]
+    assert [row.mac for row in read(path, ADDRESS)] == [PRINTER, PHONE]
 
 
 def test_a_reassignment_ends_the_previous_lease_at_its_last_renewal(tmp_path: Path) -> None:
@@ -79,12 +77,9 @@ def test_a_move_to_another_port_begins_a_new_period(tmp_path: Path) -> None:
 
 def test_rows_that_ended_before_the_retention_time_are_pruned(tmp_path: Path) -> None:
     path = tmp_path / "store"
-    committed(path, seen(100), seen(200, is_end=True), seen(220, PRINTER, until=900), SavePast(None, 250))
-    assert [past.mac for past in read(path, ADDRESS)] == [PRINTER]
-    committed(path, seen(1000))
-    assert load_store(path).has_history
-    committed(path, SavePast(None, math.inf))
-    assert not load_store(path).has_history
+    committed(path, seen(100, until=900), seen(200, is_end=True), seen(220, PRINTER, until=900))
+    committed(path, KeepPast(250))
+    assert [row.mac for row in read(path, ADDRESS)] == [PRINTER]
 
 
 def test_an_open_period_of_an_earlier_version_gets_the_end_that_its_stored_lease_allows(tmp_path: Path) -> None:
@@ -94,7 +89,7 @@ def test_an_open_period_of_an_earlier_version_gets_the_end_that_its_stored_lease
         StoredLease(2, b"a", PRINTER + bytes(10), "leased", now + 600),
         StoredLease(3, b"a", PHONE + bytes(10), "released", now),
     ]
-    periods = (SavePast(StoredPast(address, PHONE, 100, None), 0) for address in (1, 2, 3, 4, slot))
+    periods = (past(address, PHONE, 100, 100, None) for address in (1, 2, 3, 4, slot))
     committed(path, *map(f.SaveLease, leases), *periods)
     load_store(path)
     ends = [row.ended_at for row in sorted(read(path, PHONE), key=lambda row: row.address)]
@@ -104,39 +99,22 @@ def test_an_open_period_of_an_earlier_version_gets_the_end_that_its_stored_lease
 def test_a_start_does_not_search_the_whole_history_for_open_periods(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr("ddhcp.store.migrations.open_periods._END", "delete from past")
     committed(tmp_path / "store", seen(100, until=200))
-    assert load_store(tmp_path / "store").has_history
+    assert not load_store(tmp_path / "store").skipped
+    assert count_periods(tmp_path / "store") == 1
 
 
 def test_a_period_that_would_never_end_is_pruned_unless_its_lease_runs(tmp_path: Path) -> None:
-    periods = (SavePast(StoredPast(address, PHONE, 100, 2.0**32), 0) for address in (1, 2))
+    periods = (past(address, PHONE, 100, 100, 2.0**32) for address in (1, 2))
     running = f.SaveLease(StoredLease(1, b"a", PHONE + bytes(10), "leased", 2.0**32))
-    committed(tmp_path / "store", running, *periods, SavePast(None, 200))
+    committed(tmp_path / "store", running, *periods)
+    committed(tmp_path / "store", KeepPast(200))
     assert [row.address for row in read(tmp_path / "store", PHONE)] == [1]
-
-
-def test_a_peer_of_an_earlier_version_copies_unix_times_and_no_end_marks(tmp_path: Path) -> None:
-    now = boot_time()
-    entries = (
-        StoredPast(ADDRESS, PHONE, now - 9, now + 9, is_since_boot=True),
-        StoredPast(ADDRESS, PHONE, now, None, is_since_boot=True, kind="exact-end"),
-    )
-    committed(tmp_path / "store", *(SavePast(entry, 0) for entry in entries))
-    (row,) = read_periods(tmp_path / "store", HistoryQuery(None))
-    assert row.began_at == pytest.approx(time.time(), abs=60)
-
-
-def test_history_changes_round_trip_to_the_writer() -> None:
-    effects: list[StoreEffect] = [
-        SavePast(StoredPast(ADDRESS, PHONE, 1, 2, b"a", b"b", b"c", b"d", 0.5, True, "exact-end"), 0),
-        SavePast(None, math.inf),
-    ]  # fmt: skip
-    assert unpack(pack(effects)) == effects
 
 
 def test_a_peers_lease_ends_at_its_estimated_expiry_unless_renewed(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100, until=400), seen(300, until=600), seen(900, until=1200))
-    assert [(past.began_at, past.ended_at) for past in read(path, PHONE)] == [(900, 1200), (100, 600)]
+    assert [(row.began_at, row.ended_at) for row in read(path, PHONE)] == [(900, 1200), (100, 600)]
     assert read(path, ADDRESS, 700) == []
 
 
@@ -160,7 +138,7 @@ def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
     store.commit([seen(100)])
     store.close()
     found = load_store(path)
-    assert (found.skipped, found.has_history) == (0, True)
+    assert (found.skipped, count_periods(path)) == (0, 1)
     with closing(sqlite3.connect(path)) as db:
         assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (11,)
 
@@ -182,17 +160,14 @@ class Recording(Cluster):
         super().__init__(config)
         replace_clocks(patch, self.time, self.time)
         self.stores = [SqliteStore(directory / f"store{number}") for number in range(3)]
+        self.deaf: set[int] = set()  # the nodes whose stores miss all rows
         self.queries: dict[int, History] = {}
         self.recorders = [self._attach(number) for number in range(3)]
         perform = self.swarm._perform
 
         def record(number: int, effect: f.Effect) -> None:
             perform(number, effect)
-            if isinstance(effect, f.RunHook):
-                self.recorders[number].on_hook(effect.arguments)
-            elif isinstance(effect, f.LeaseEnded):
-                self.recorders[number].on_end(effect)
-            elif isinstance(effect, f.SaveLease):
+            if isinstance(effect, f.SaveLease) and number not in self.deaf:
                 rows: list[StoreEffect] = [effect]
                 self.recorders[number].on_rows(rows)
                 self.stores[number].commit(rows)
@@ -220,8 +195,6 @@ class Recording(Cluster):
     def keep(self, retention_s: int) -> None:
         for recorder in self.recorders:
             recorder.set_retention(retention_s, self.swarm.now)
-            while recorder.deadline() <= self.swarm.now:
-                recorder.run(self.swarm.now)
 
     def history(self, node: int, subject: str, **arguments: object) -> Any:
         return self.run(node, "history", subject=subject, **arguments)["history"]
@@ -261,12 +234,9 @@ def test_a_period_is_listed_once_whichever_node_is_dead(cluster: Recording, dead
 def test_a_node_that_missed_the_end_does_not_prolong_the_period(cluster: Recording) -> None:
     address = lease(cluster.swarm, 1, 1)
     pass_time(cluster, 10)
-    for number in (0, 2):
-        cluster.recorders[number].retention_s = 0
+    cluster.deaf = {0, 2}
     cluster.run(1, "release", address=address)
     pass_time(cluster, 30)
-    for number in (0, 2):
-        cluster.recorders[number].retention_s = DAY_S
     (row,) = cluster.history(0, address)
     assert row["ended_at"] == pytest.approx(cluster.time() - 30, abs=3)
     assert cluster.history(0, address, at=int(cluster.time()) - 10) == []
@@ -281,17 +251,14 @@ def test_a_node_that_missed_the_next_device_does_not_prolong_a_devices_period(cl
 def test_a_row_ends_with_its_lease_although_no_node_recorded_that(cluster: Recording) -> None:
     address = lease(cluster.swarm, 1, 1)
     pass_time(cluster, 5)
-    for recorder in cluster.recorders:
-        recorder.retention_s = 0
+    cluster.deaf = {0, 1, 2}
     cluster.run(1, "release", address=address)
     pass_time(cluster, 2)
-    for recorder in cluster.recorders:
-        recorder.retention_s = DAY_S
     (row,) = cluster.history(0, address)
     assert row["ended_at"] == pytest.approx(cluster.time(), abs=1)
 
 
-def test_turning_it_on_records_the_current_leases_and_off_deletes_them(cluster: Recording) -> None:
+def test_turning_it_on_shows_the_running_leases_and_off_deletes_those_that_end(cluster: Recording) -> None:
     cluster.keep(0)
     address = lease(cluster.swarm, 1, 1, b"laptop")
     pass_time(cluster, 5)
@@ -300,6 +267,7 @@ def test_turning_it_on_records_the_current_leases_and_off_deletes_them(cluster: 
     cluster.isolate(1)
     assert [row["hostname"] for row in cluster.history(0, address)] == ["laptop"]
     cluster.keep(0)
+    cluster.run(1, "release", address=address)
     assert cluster.recorders[1].deadline() == math.inf
     assert read(Path(str(cluster.stores[1].path)), int(IPv4Address(address))) == []
 
@@ -348,34 +316,6 @@ def test_a_node_whose_history_was_damaged_copies_it_again(cluster: Recording) ->
     cluster.queries[0].backfill.start_over()
     cluster.run_timers(12)
     assert len(read(Path(str(cluster.stores[0].path)), ADDRESS)) == 1
-
-
-def test_an_ack_for_another_nodes_lease_is_written_once_per_slack_and_ends_with_a_release(cluster: Recording) -> None:
-    path, began = Path(str(cluster.stores[0].path)), cluster.time()
-    for wait_s in (0, 3000, 700, 100):
-        cluster.swarm.now += wait_s
-        cluster.recorders[0].on_hook(("lease", "10.0.3.7", PHONE.hex(":")))
-    cluster.swarm.now += 10
-    cluster.recorders[0].on_end(f.LeaseEnded(StoredLease(ADDRESS, b"a", PHONE, "leased", math.inf), ""))
-    assert read(path, ADDRESS) == [HistoryRow(ADDRESS, PHONE, began, began + 3700, began + 3810)]
-
-
-def test_a_replica_that_passes_on_an_ack_dates_it_itself(cluster: Recording) -> None:
-    address = lease(cluster.swarm, 1, 1)
-    pass_time(cluster, 2)
-    replica = next(number for number in cluster.swarm.storing(int(IPv4Address(address))) if number != 1)
-    cluster.swarm.now += 2 * KEYED.renewal_slack_s
-    cluster.recorders[replica].on_hook(("lease", address, client(1)[:6].hex(":")))
-    assert read(Path(str(cluster.stores[replica].path)), int(IPv4Address(address)))[0].heard_at == cluster.time()
-
-
-def test_only_a_batchs_last_row_of_an_address_counts_and_an_undated_release_is_not_exact(cluster: Recording) -> None:
-    states = ("leased", "expired", "released")
-    rows: list[StoreEffect] = [f.SaveLease(StoredLease(ADDRESS, b"a", PHONE, state, 0.0)) for state in states]
-    cluster.recorders[0].on_rows(rows)
-    assert rows[3:] == [
-        SavePast(StoredPast(ADDRESS, PHONE, cluster.time(), None, is_since_boot=True, kind="latest-end"), 0)
-    ]
 
 
 def test_an_unreachable_node_is_named(cluster: Recording) -> None:
@@ -437,14 +377,15 @@ def test_a_node_that_returns_has_the_history_of_its_absence_when_the_others_fail
     cluster.run_timers(8)
     began = cluster.time()
     visitor, resident = lease(cluster.swarm, 1, 1, b"visitor"), lease(cluster.swarm, 1, 2, b"resident")
-    cluster.stores[1].commit([seen(began + at / 2, is_end=bool(at % 2), port=b"p%d" % (at // 2)) for at in range(200)])
+    brief = [(began + at, began + at + 0.5, began + at + 0.5, b"", b"p%d" % at) for at in range(100)]
+    cluster.stores[1].commit([past(ADDRESS, PHONE, *each) for each in brief])
     cluster.run_timers(100)
     cluster.run(1, "release", address=visitor)
     cluster.run_timers(20)
     cluster.isolate(None)
     if has_restarted:
         cluster.recorders[0] = cluster._attach(0)
-        cluster.recorders[0].start(DAY_S, cluster.time(), has_history=True)
+        cluster.recorders[0].set_retention(DAY_S, cluster.time())
     cluster.run_timers(90)
     expected = [cluster.history(1, subject) for subject in (visitor, resident, "earlier", "10.0.3.7")]
     assert [len(rows) for rows in expected] == [1, 1, 1, 100]

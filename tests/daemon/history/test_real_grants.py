@@ -8,9 +8,7 @@ import pytest
 from ddhcp.core import dotted
 from ddhcp.core import events as e
 from ddhcp.core.policy import Policy, Reservation
-from ddhcp.core.records import StoredLease
 from ddhcp.daemon.cluster.history_exchange import HistoryExchange
-from ddhcp.daemon.history import recorder
 from ddhcp.daemon.names.leases import LocalLeases
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -36,7 +34,7 @@ class Site(HistoryLan):
         self.run_for(30)
 
     def reboot_servers(self):
-        """Boot all servers, whose new entries then go into their journals."""
+        """Boot all servers, whose new rows are then recent."""
         numbers = self.running()
         for number in numbers:
             self.stop(number)
@@ -51,11 +49,6 @@ class Site(HistoryLan):
     def prolong(self, device, at=0):
         assert 0 not in self.renew_by_unicast([device], at)
         return self.time()
-
-    def note_forwarded_ack(self, device, at):
-        """Tell a server's history that the server has sent an ACK which another has decided."""
-        daemon, _ = self._enter(at)
-        daemon.recorder.on_hook(("lease", dotted(self.held[device]), mac(device).hex(":")))
 
     def release_after_a_wait(self, device, at):
         """Give a server a RELEASE that has waited in its socket."""
@@ -178,10 +171,9 @@ def test_a_lease_that_runs_out_after_a_restart_of_both_partners_gets_an_end(site
         halt(lan, number)
     for number in (0, 1):
         lan.start(number)
-    restarted_at = lan.time()
     lan.run_for(2 * HOUR_S)
     for asked in (0, 1):
-        assert renewed_at + LEASE_S - 3 <= lan.periods(asked, 1)[1] < restarted_at + 1.1 * LEASE_S
+        assert renewed_at + LEASE_S - 3 <= lan.periods(asked, 1)[1] <= renewed_at + LEASE_S + HOUR_S
 
 
 @pytest.mark.slow
@@ -243,7 +235,9 @@ def test_a_server_that_was_cut_off_copies_what_it_has_missed(site, restarts):
         lan.start(1)
     lan.partition(is_cut=False)
     lan.run_for(200)
-    assert lan.periods(lan.alone(1), 1) == about(came_at, came_at + lan.granted[1])
+    began_at, ended_at = lan.periods(lan.alone(1), 1)
+    assert [began_at] == about(came_at)
+    assert 0 <= ended_at - came_at - lan.granted[1] < 30  # when the address was freed
 
 
 @pytest.mark.slow
@@ -592,15 +586,14 @@ def test_the_join_of_a_new_server_is_no_renewal(site, is_restarted):
     assert lan.periods(lan.alone(1), 1, fields=fields) == about(came_at, came_at, None)
 
 
-def test_turning_the_history_on_at_a_restart_begins_the_periods_then(site):
+def test_turning_the_history_on_at_a_restart_shows_the_running_leases(site):
     lan = site(1)
     lan.set_retention(0, 0)
-    lan.lease(1)
+    came_at = lan.lease(1)
     lan.run_for(100)
     lan.stop(0)
-    started_at = lan.time()
     lan.start(0)
-    assert lan.periods(0, 1) == about(started_at, None)
+    assert lan.periods(0, 1) == about(came_at, None)
     assert lan.periods(0, 1, fields=("node",)) == ["server0"]
 
 
@@ -662,19 +655,8 @@ def test_renewals_cause_no_commits_for_the_history(tmp_path, monkeypatch, server
     assert commits(RETENTION_S) <= commits(0) + prunings
 
 
-@pytest.mark.interpreted
-def test_an_overflowing_cache_breaks_no_periods(site, monkeypatch):
-    monkeypatch.setattr(recorder, "MAX_CACHED_WRITES", 1)
-    lan = site(1)
-    for device in (1, 2):
-        lan.lease(device)
-    lan.run_for(60)
-    lan.prolong(1)
-    assert len(read_periods(lan.machines[0].path, HistoryQuery(mac(1)))) == 1
-
-
-def test_a_full_journal_is_settled(site, monkeypatch):
-    monkeypatch.setattr(history_writer, "MAX_JOURNAL", 3)
+def test_setting_the_clock_moves_a_limited_number_of_rows(site, monkeypatch):
+    monkeypatch.setattr(history_writer, "MAX_RECENT", 2)
     lan = site(1)
     lan.crash(0)
     lan.power_on(0, -NIGHT_S)
@@ -685,7 +667,7 @@ def test_a_full_journal_is_settled(site, monkeypatch):
         lan.give_back(device, at=0)
     lan.set_clock(0)
     lan.run_for(1)
-    assert lan.periods(0, 1)[:1] == about(came_at[0] - NIGHT_S)
+    assert lan.periods(0, 1)[:1] == about(came_at[0])
     assert lan.periods(0, 3)[:1] == about(came_at[2] - NIGHT_S)
 
 
@@ -701,6 +683,42 @@ def test_explain_doubts_an_end_only_until_the_next_renewal(granter):
     assert "may have ended sooner" in str(host.ask("explain", subject=dotted(lan.held[1])))
     assert lan.renew_by_unicast([1], granter) == {60}
     assert "may have ended sooner" not in str(host.ask("explain", subject=dotted(lan.held[1])))
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("has_crashed", [True, False])
+def test_an_end_that_a_crash_has_hidden_stays_an_upper_limit(site, has_crashed):
+    lan = site(2)
+    lan.lease(1, at=0)
+    lan.run_for(100)
+    if has_crashed:
+        for number in (0, 1):
+            lan.crash(number)
+        lan.start(0, 1)
+    lan.stop(0)
+    lan.crash(1)
+    lan.start(0)
+    inspect = lan.nodes[0].inspect
+    assert inspect.may_end_sooner(inspect.record(lan.held[1])) == has_crashed
+    lan.run_for(2 * HOUR_S)
+    assert lan.periods(0, 1, fields=["at_most"]) == [True]
+
+
+def test_a_period_keeps_the_name_of_a_reservation_that_is_removed(site):
+    lan = site(2, policy=Policy(reservations=(Reservation((mac(1),), hostname=b"printer"),)))
+    lan.lease(1, at=0)
+    lan.give_back(1, at=0)
+    lan.reconfigure(policy=Policy())
+    assert lan.periods(lan.alone(1), 1, fields=("hostname",)) == ["printer"]
+
+
+def test_a_renewal_just_before_the_expiry_reaches_the_partner_in_time(site):
+    lan = site(2)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(came_at + LEASE_S - 8 - lan.time())
+    lan.prolong(1)
+    lan.run_for(30)
+    assert lan.periods(lan.alone(1), 1) == about(came_at, None)
 
 
 def test_explain_does_not_doubt_an_end_that_was_stored_exactly():
@@ -723,14 +741,6 @@ def test_a_reserved_address_is_served_by_the_server_that_sent_the_ack(site, aske
     lan.lease(1, at=1)
     lan.run_for(30)
     assert lan.periods(lan.alone(asked), 1, fields=("address", "node")) == [dotted(address), "server1"]
-
-
-def test_an_ack_is_recorded_although_the_last_entry_allows_for_it_if_that_names_the_partner(site):
-    lan = site(2, lease_s=DAY_S)
-    lan.lease(1, at=0)
-    lan.run_for(30)
-    lan.note_forwarded_ack(1, at=1)
-    assert lan.periods(lan.alone(1), 1, fields=("node",)) == ["server1"]
 
 
 def test_a_server_does_not_claim_the_leases_of_a_peer_whose_name_it_has_forgotten(site):
@@ -757,19 +767,6 @@ def test_a_new_server_does_not_take_the_bearer_of_a_shortened_lease_for_its_gran
 def test_a_period_of_under_a_second_does_not_end_one_that_a_peer_has_heard_in_that_second(began_at, until):
     rows = [HistoryRow(1, b"m", min(100, began_at - 1e-3), 100, 900), HistoryRow(1, b"m", began_at, 100.04, 100.04)]
     assert [row.until for row in combined(rows)] == [until]
-
-
-@pytest.mark.parametrize("later_s", [0, 60])
-def test_a_shortened_lease_does_not_end_a_period_that_knows_a_later_ack(site, later_s):
-    lan = site(2, lease_s=DAY_S)
-    came_at = lan.lease(1, at=0)
-    lan.set_lease_time(LEASE_S)
-    lan.run_for(300)
-    renewed_at = lan.prolong(1)
-    lan.run_for(2 * LEASE_S)
-    row = HistoryRow(lan.held[1], mac(1), came_at, renewed_at + later_s, renewed_at + DAY_S)
-    daemon, _ = lan._enter(0)
-    assert (daemon.recorder.with_shortened_end(row) == row) == bool(later_s)
 
 
 def test_an_entry_that_names_no_server_does_not_hide_one():
@@ -863,24 +860,6 @@ def test_after_a_split_the_mac_address_with_the_last_ack_keeps_the_lease(phone, 
         assert phone.periods(asked, 1)[-1:] + phone.periods(asked, 2)[-2:] == about(last, last, None)
 
 
-@pytest.mark.parametrize(
-    ("device", "state", "age_s", "dated_s"),
-    [(2, "leased", 1, 0.02), (1, "released", 1, 0.02), (1, "leased", 1, 0), (2, "leased", 10, -10)],
-    ids=["the next device", "a release", "the same ACK", "older than any delay"],
-)
-def test_the_entries_of_an_address_keep_the_order_in_which_the_server_learns_them(site, device, state, age_s, dated_s):
-    lan = site(1)
-    daemon, now = lan._enter(0)
-    entries = []
-    daemon.runner.row_listeners.append(lambda row: entries.append(row.past))
-    first = StoredLease(POOL.prefix, b"", mac(1), "leased", now + 99, granted_s=99)
-    daemon.recorder.record(first)
-    granted_s = 99 if state == "leased" else 0
-    daemon.recorder.record(StoredLease(POOL.prefix, b"", mac(device), state, now - age_s + granted_s, b"", granted_s))
-    assert entries[-1].at == pytest.approx(now + dated_s, abs=1e-6)
-    assert (entries[-1].kind == "exact-end") == (state == "released")
-
-
 @pytest.mark.parametrize("servers", [1, 2])
 def test_a_lease_is_in_its_row_while_it_runs_and_then_is_one_row_of_the_history(site, servers):
     def periods():
@@ -935,11 +914,11 @@ def test_a_release_that_has_waited_is_dated_by_its_arrival(site, asked):
 
 
 @pytest.mark.parametrize(("error_s", "late_s"), [(0, 0), (DAY_S, 2), (-DAY_S, -1)], ids=["set", "ahead", "behind"])
-def test_a_late_page_of_a_peers_journal_is_dated_by_its_clock_if_that_can_be_right(site, error_s, late_s):
+def test_a_late_page_of_a_peers_recent_rows_is_dated_by_its_clock_if_that_can_be_right(site, error_s, late_s):
     lan = site(1)
     daemon, now = lan._enter(0)
     entries = []
-    daemon.runner.row_listeners.append(lambda row: entries.append(row.past))
+    daemon.runner.row_listeners.append(lambda row: entries.append(HistoryRow(*row.row)))
     clock = HistoryRow(CLOCK, bytes(6), PRESENT, 1000 * (lan.time() - 2 + error_s), None)
     daemon.recorder.copy(bytes(16), [clock, HistoryRow(POOL.prefix, mac(1), PRESENT, PRESENT, PRESENT + 9000)], now - 3)
-    assert [each.at for each in entries] == [pytest.approx(now - 2 + late_s, abs=0.01)]
+    assert [each.began_at for each in entries] == [pytest.approx(now - 2 + late_s, abs=0.01)]

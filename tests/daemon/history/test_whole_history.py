@@ -8,6 +8,7 @@ import pytest
 
 from ddhcp.daemon.history import query
 from support.managed_lan6 import ManagedLan6
+from support.stores import past
 
 
 @pytest.fixture
@@ -46,6 +47,19 @@ def test_the_export_is_synced_page_by_page(managed_lan, monkeypatch):
     monkeypatch.setattr("os.fdatasync", synced.append)
     managed_lan.servers[0].ctl("history", "--csv")
     assert len(synced) > 1
+
+
+def test_an_end_that_no_server_has_seen_is_marked_in_every_view(managed_lan):
+    server = managed_lan.servers[0]
+    managed_lan.run_for(100)
+    now = managed_lan.now
+    server.store.commit(
+        [past(1, bytes(6), now - 90, now - 80, now - 80), past(1, bytes(6), now - 60, now - 50, now - 9)]
+    )
+    assert [row["at_most"] for row in server.json("history", "0.0.0.1")["history"]] == [True, False]
+    assert server.ctl("history", "0.0.0.1").count("at most") == 1
+    exported = csv.DictReader(server.ctl("history", "--csv").splitlines())
+    assert [row["precision"] for row in exported] == ["exact", "at most"]
 
 
 def unix_time(text: str) -> float | None:

@@ -231,7 +231,7 @@ function Decision({ ago_s: ago, message, address, outcome, times, why }) {
 }
 
 function PastLease(row) {
-  const end = row.ended_at ? `to ${dateAndTime(row.ended_at)}` : `last renewed ${dateAndTime(row.heard_at)}`;
+  const end = row.ended_at ? `to ${dateAndTime(row.ended_at)}${row.at_most ? " at most" : ""}` : `last renewed ${dateAndTime(row.heard_at)}`;
   const port = portName(row);
   const holder = row.mac ?? row.duid;
   return html`

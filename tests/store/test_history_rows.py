@@ -1,6 +1,5 @@
-"""The rules that join rows of the lease history, and the journal that holds new entries back."""
+"""The rules that join rows of the lease history, and the rows that are copied from peers."""
 
-import math
 import sqlite3
 from contextlib import closing
 from functools import partial
@@ -9,15 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from ddhcp.core.effects import SavePast
-from ddhcp.core.records import StoredPast
-from ddhcp.store import disk_space
+from ddhcp.core.effects import KeepPast, SavePast
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import PRESENT, HistoryQuery, read_periods
-from ddhcp.store.history_writer import SETTLED_PER_COMMIT
 from ddhcp.store.periods import UNKNOWN_NODE, HistoryRow, combined, end_mark
 from support.history_lan import DAY_S, replace_clocks
-from support.stores import committed, load_store
+from support.stores import committed, count_periods, load_store, past
 
 BOOTED_AT = 1_800_000_000
 PHONE, LAPTOP = b"phone.", b"laptop"
@@ -81,11 +77,11 @@ def test_an_answer_bridges_no_break_in_which_another_device_had_the_address():
 
 
 def test_a_release_in_the_instant_of_its_ack_ends_the_period():
-    assert times(combined([end_mark(1, PHONE, 5, is_exact=True), HistoryRow(1, PHONE, 5, 5, 99)])) == [(5, 5)]
+    assert times(combined([end_mark(1, PHONE, 5), HistoryRow(1, PHONE, 5, 5, 99)])) == [(5, 5)]
 
 
 def test_an_end_mark_leaves_another_devices_period_alone():
-    assert times(combined([HistoryRow(1, PHONE, 0, 0, 99), end_mark(1, LAPTOP, 50, is_exact=True)])) == [(0, 99)]
+    assert times(combined([HistoryRow(1, PHONE, 0, 0, 99), end_mark(1, LAPTOP, 50)])) == [(0, 99)]
 
 
 @pytest.fixture
@@ -101,52 +97,57 @@ def store(tmp_path, clock):
         yield made
 
 
-def entry(at, until, mac=PHONE, began_at=None, address=1):
-    kind = {at: "exact-end", -math.inf: "latest-end"}.get(until, "ack")
-    return SavePast(StoredPast(address, mac, at, until, began_at=began_at, is_since_boot=True, kind=kind), 0.0)
+def entry(at, until, mac=PHONE):
+    """Return a recent row: an ACK, or an exact end if ``until`` is ``at``."""
+    return SavePast((end_mark(1, mac, at) if at == until else HistoryRow(1, mac, at, at, until))[:9], True)
 
 
-def copy(began_at, heard_at, ended_at, mac=PHONE):
-    return SavePast(StoredPast(1, mac, BOOTED_AT + heard_at, BOOTED_AT + ended_at, began_at=BOOTED_AT + began_at), 0)
+def copy(began_at, heard_at, ended_at, mac=PHONE, node=b""):
+    return past(1, mac, BOOTED_AT + began_at, BOOTED_AT + heard_at, BOOTED_AT + ended_at, node=node)
 
 
 def periods(store, subject=1):
     return times([row.with_times(lambda at: at - BOOTED_AT) for row in read_periods(store.path, HistoryQuery(subject))])
 
 
-def journal_length(store):
-    with closing(sqlite3.connect(store.path)) as db:
-        return db.execute("select count(*) from past where rowid < 0").fetchone()[0]
+def test_a_second_copy_is_not_stored_but_one_that_knows_more_is(store):
+    store.commit([entry(10, 99), entry(11, 100), entry(10, 10), copy(10, 50, 150)])
+    assert count_periods(store.path) == 3
 
 
-def test_the_journal_takes_neither_a_second_copy_nor_the_end_of_nothing(store):
-    store.commit([entry(10, 99), entry(11, 100, began_at=11), entry(50, -math.inf, LAPTOP)])
-    assert journal_length(store) == 1
+def test_on_a_full_disk_no_row_is_moved(store, clock):
+    store.commit([entry(10, 99)])
+    store.is_full = True
+    clock.booted_at += 500
+    store.commit([])
+    assert periods(store) == [(10, 99)]
+
+
+def test_a_peer_gets_an_end_mark_as_one_in_whole_seconds_too(store, clock):
+    clock.uptime_s = 2 * DAY_S
+    store.commit([entry(10, 99), entry(50.5, 50.5)])
+    rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
+    (period,) = combined(row.with_times(int) for row in rows)
+    assert (period.heard_at, period.ended_at, rows[1].with_times(int).is_end_mark) == (*[BOOTED_AT + 50] * 2, True)
 
 
 def test_a_copy_adds_the_servers_name_once(store):
     for node in (UNKNOWN_NODE, UNKNOWN_NODE, b"attic", b"attic"):
-        store.commit([SavePast(StoredPast(1, PHONE, 10, 99, node=node, began_at=10, is_since_boot=True), 0.0)])
-    assert (journal_length(store), read_periods(store.path, HistoryQuery(1))[0].node) == (2, b"attic")
+        store.commit([copy(10, 10, 99, node=node)])
+    assert (count_periods(store.path), read_periods(store.path, HistoryQuery(1))[0].node) == (2, b"attic")
 
 
 def test_a_device_that_gets_its_address_back_within_seconds_is_copied_twice(store):
-    store.commit([entry(at, at + 90, mac, began_at=at) for at, mac in ((10, PHONE), (11, LAPTOP), (12, PHONE))])
+    store.commit([entry(at, at + 90, mac) for at, mac in ((10, PHONE), (11, LAPTOP), (12, PHONE))])
     assert periods(store, PHONE) == [(10, 11), (12, 102)]
 
 
 def test_a_device_is_copied_again_after_another_of_the_same_instant(store):
-    store.commit([entry(at, at + 90, mac, began_at=at) for at, mac in ((10, PHONE), (10, LAPTOP), (11, PHONE))])
-    assert periods(store, LAPTOP) == [(10, 11)]
+    store.commit([entry(at, at + 90, mac) for at, mac in ((10, PHONE), (10, LAPTOP), (11, PHONE))])
+    assert count_periods(store.path) == 3
 
 
-@pytest.mark.parametrize(("until", "ended_at"), [(-math.inf, 990), (50, 50)], ids=["guessed", "released"])
-def test_a_lease_that_turns_out_to_run_undoes_a_guessed_end(store, until, ended_at):
-    store.commit([entry(10, 900), entry(50, until), entry(40, 990)])
-    assert periods(store) == [(10, ended_at)]
-
-
-def test_a_devices_period_ends_where_the_journal_has_the_next_device(store):
+def test_a_devices_period_ends_where_a_recent_row_has_the_next_device(store):
     store.commit([copy(0, 0, 900), entry(500, 2000, LAPTOP)])
     assert periods(store, PHONE) == [(0, 500)]
 
@@ -174,12 +175,12 @@ def test_a_copy_joins_a_later_period_only_if_it_reaches_that(store, clock, pages
     assert periods(store, PHONE) == expected
 
 
-def test_the_journal_does_not_prolong_a_period_past_the_next_device(store):
+def test_a_recent_row_does_not_prolong_a_period_past_the_next_device(store):
     store.commit([copy(0, 0, 100), copy(100, 200, 200, LAPTOP), entry(50, 990)])
     assert periods(store, PHONE) == [(0, 100)]
 
 
-def test_a_copied_period_does_not_bridge_an_end_in_the_journal(store):
+def test_a_copied_period_does_not_bridge_a_recent_end(store):
     store.commit([copy(0, 0, 900), entry(100, 100)])
     store.commit([copy(500, 600, 990), copy(700, 700, 990, LAPTOP)])
     assert periods(store) == [(0, 100), (500, 700), (700, 990)]
@@ -187,16 +188,14 @@ def test_a_copied_period_does_not_bridge_an_end_in_the_journal(store):
 
 def test_an_outdated_copy_does_not_bridge_a_release_that_came_in_a_later_period(store, clock):
     store.commit([copy(0, 0, 900), copy(100, 200, 200), entry(800, 990)])
-    clock.uptime_s = 2 * DAY_S
-    store.commit([SavePast(None, 0)])
     assert periods(store) == [(0, 200), (800, 990)]
 
 
-def test_a_peer_gets_the_periods_and_then_the_journal_in_the_order_of_time(store):
-    store.commit([entry(500, 990), entry(600, 600), entry(100, 200, began_at=100), copy(0, 0, 50)])
+def test_a_peer_gets_the_periods_and_then_the_recent_rows_by_their_age(store):
+    store.commit([entry(500, 990), entry(600, 600), entry(100, 200), copy(0, 0, 50)])
     clock, *rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
     assert clock.heard_at == 1000 * (BOOTED_AT + 1000)
-    assert [row.began_at for row in rows] == [BOOTED_AT, *(PRESENT - 1000 * age_s for age_s in (900, 500, 400))]
+    assert [row.began_at for row in rows] == [BOOTED_AT, *(PRESENT - 1000 * age_s for age_s in (500, 400, 900))]
 
 
 def test_a_peer_gets_a_prompt_release_after_its_ack(store):
@@ -207,42 +206,19 @@ def test_a_peer_gets_a_prompt_release_after_its_ack(store):
 
 def test_a_short_retention_time_does_not_revive_a_released_lease(store):
     store.commit([entry(10, 9000), entry(100, 100)])
-    store.commit([SavePast(None, BOOTED_AT + 200)])
+    store.commit([KeepPast(BOOTED_AT + 200)])
     assert periods(store) == []
-
-
-def test_on_a_full_disk_the_journal_is_neither_moved_nor_settled(store, clock, monkeypatch):
-    store.commit([entry(10, 99)])
-    monkeypatch.setattr(disk_space, "is_full", lambda path: True)
-    clock.booted_at += 500
-    store.commit([])
-    clock.uptime_s = 2 * DAY_S
-    store.commit([SavePast(None, 0)])
-    assert (periods(store), journal_length(store)) == ([(10, 99)], 1)
-
-
-def test_each_commit_settles_its_own_addresses_and_a_few_more(store, clock):
-    addresses = range(1, 2 * SETTLED_PER_COMMIT + 2)
-    store.commit([entry(at, until, address=each) for at, until in ((10, 9e5), (50, 50)) for each in addresses])
-    clock.uptime_s = 2 * DAY_S
-    store.commit([entry(DAY_S, DAY_S + 50, address=addresses[-1])])
-    assert journal_length(store) == 2 * SETTLED_PER_COMMIT
-    store.commit([SavePast(None, 0)])
-    assert journal_length(store) == 0
-    assert [periods(store, each) for each in addresses[-2:]] == [[(10, 50)], [(10, 50), (DAY_S, DAY_S + 50)]]
 
 
 @pytest.mark.parametrize(("node", "until"), [(b"peer", 5), (b"", 9 - DAY_S)])
 def test_neither_own_entries_nor_those_from_the_future_hide_when_a_peer_was_last_heard(tmp_path, clock, node, until):
-    heard, own, future = copy(0, 5, 5), copy(8, 9, 9, LAPTOP), copy(2**30, 2**30, 2**31)
-    heard.past.node = future.past.node = node
+    heard, own, future = copy(0, 5, 5, node=node), copy(8, 9, 9, LAPTOP), copy(2**30, 2**30, 2**31, node=node)
     committed(tmp_path / "store", heard, own, future)
     assert load_store(tmp_path / "store").history_until == BOOTED_AT + until
 
 
 def test_one_peers_entries_do_not_hide_that_another_was_out_of_reach(tmp_path, clock):
-    earlier, later = copy(0, 5, 5), copy(8, 9, 9, LAPTOP)
-    earlier.past.node, later.past.node = b"attic", b"cellar"
+    earlier, later = copy(0, 5, 5, node=b"attic"), copy(8, 9, 9, LAPTOP, node=b"cellar")
     committed(tmp_path / "store", earlier, later)
     assert load_store(tmp_path / "store").history_until == BOOTED_AT + 5
 
@@ -254,10 +230,10 @@ def test_one_peers_entries_do_not_hide_that_another_was_out_of_reach(tmp_path, c
         lambda store: store.commit([copy(0, 5, 5)]),
         lambda store: store.commit([copy(-100, -95, -95)]),
         lambda store: store.commit([copy(-19_000, -18_995, -18_995)]),
-        lambda store: store.commit([entry(30, 99, began_at=30)]),
+        lambda store: store.commit([entry(30, 99)]),
         lambda store: store.commit([entry(50, 50)]),
     ],
-    ids=["a query", "a new copy", "a recent copy again", "an old copy again", "a copy of a journal", "a release"],
+    ids=["a query", "a new copy", "a recent copy again", "an old copy again", "a copy of a recent row", "a release"],
 )
 def test_the_other_periods_of_a_busy_address_are_not_read(action, tmp_path, clock, monkeypatch):
     path, count, steps = tmp_path / "store", 2000, []
@@ -308,5 +284,4 @@ def test_a_copy_of_a_long_period_joins_it_across_the_brief_leases_of_a_duplicate
     clock.uptime_s = 2 * DAY_S
     store.commit([copy(0, 100, 900), *(copy(at, at + 5, at + 5, LAPTOP) for at in (10, 20, 30))])
     store.commit([copy(200, 200, 990)])
-    with closing(sqlite3.connect(store.path)) as db:
-        assert db.execute("select count(*) from past where mac = ?", (PHONE,)).fetchone() == (1,)
+    assert periods(store, PHONE) == [(0, 990)]
