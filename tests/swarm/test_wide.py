@@ -117,6 +117,10 @@ def test_the_largest_record_of_the_largest_replica_set_fits_into_a_datagram(susp
     assert len(data) + ENVELOPE_OVERHEAD + s.SEAL_OVERHEAD <= s.MAX_DATAGRAM
 
 
+def test_a_message_for_one_entry_has_room_for_a_slot():
+    assert per_message(1, [SLOT]) == 1
+
+
 def test_the_longest_hello_with_slots_fits_into_a_datagram():
     served = (s.ServedLink(SLOT, 32, bytes(8)),) * 16
     blocks = (SLOT,) * per_message(255, [SLOT])

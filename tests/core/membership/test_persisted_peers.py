@@ -175,6 +175,17 @@ def test_a_stored_peer_restricts_claims_after_a_restart() -> None:
     assert len(node.own_blocks(2100.0)) == POOL.block_count
 
 
+@pytest.mark.parametrize("has_served", [False, True])
+def test_only_a_server_is_remembered_after_days_without_power(has_served: bool) -> None:
+    node = started()
+    node.handle(hello(), 1.0)
+    if has_served:
+        codec = SwarmCodec(OTHER_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
+        node.handle(e.SwarmReceived(codec.update_claim([(2, 700)]), OTHER, True), 1.0)
+    row = rows(run(node, 10.0))[-1]
+    assert bool(started(row, at=2.0 * WEEK_S).peers_of_ours()) == has_served
+
+
 def test_an_expired_peer_row_is_deleted_at_startup() -> None:
     node = Node(CONFIG, random.Random(1))
     effects = node.handle(e.Start(peers=(StoredPeer(OTHER, OTHER_ID, 999.0),)), 1000.0)

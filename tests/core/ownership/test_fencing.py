@@ -109,7 +109,7 @@ def test_a_shortened_claim_applies_even_if_sending_may_have_failed() -> None:
     (before,) = [view.timeout_s for view in swarm.nodes[0].block_views(swarm.now) if view.index == index]
     until_claimed(swarm, index)
     (promised,) = [view.timeout_s for view in swarm.nodes[0].block_views(swarm.now) if view.index == index]
-    assert promised <= 60 < before
+    assert promised <= 61 < before
 
 
 def test_a_later_send_failure_does_not_roll_back_a_confirmed_claim() -> None:

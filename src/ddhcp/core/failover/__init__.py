@@ -14,5 +14,5 @@ a stop.
 
 The rest concerns this node's own return. ``Absences`` decides how far it trusts its tables, ``FirstContact`` looks for
 partners before the first answer, and ``OwnIdentity`` tells a move from a clone. ``RosterExchange`` spreads the
-operator's commands ``peer-down`` and ``retire``.
+operator's commands ``peer-down`` and ``retire``, which wait for a dead mesh node's ``Heirs``.
 """
