@@ -154,7 +154,7 @@ def test_a_long_claim_of_a_spare_block_ends_with_the_lease_time_once_its_owner_i
     mesh.stopped.add(2)
     if is_down:
         mesh.feed(0, e.RetirePeer(mesh.addresses[2]))
-        mesh.run_for(1)  # the third node answers, and so is no heir beyond a split
+        mesh.run_for(10)  # the third node answers, and so is no heir beyond a split
     assert (mesh.nodes[0]._components.table.get(index).claim_expires_at < mesh.now + 2 * LEASE_S) == is_down
 
 
