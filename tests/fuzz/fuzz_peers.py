@@ -152,7 +152,17 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
     lambda s, k: identity.CloneCheck(s.pick(NODES), _incarnation(s), k.incarnation, s.edge(4), s.pick(NODES), s.flag()),
     lambda s, k: swarm.Hello(False, ALL_CAPABILITIES, _incarnation(s), "fuzz", is_leaving=True, hands_over=s.flag()),
     lambda s, k: swarm.NamedRenewal(
-        k.address(s), k.xid(s), s.pick(k.clients)[0], s.pick(TIMES_S), s.below(17) - 1, s.fixed(s.below(8))
+        k.address(s),
+        k.xid(s),
+        s.pick(k.clients)[0],
+        s.pick(TIMES_S),
+        s.below(17) - 1,
+        s.fixed(s.below(8)),
+        s.pick((b"", s.pick(k.clients)[1])),
+        s.fixed(s.below(8)),
+        s.flag(),
+        s.flag(),
+        s.flag(),
     ),
 )
 

@@ -48,7 +48,9 @@ from ddhcp.swarm import (
     LeaseMessage,
     SwarmCodec,
     UpdateClaim,
+    read_extension,
 )
+from ddhcp.swarm.constants import NAMED_RENEWAL
 
 SEPARATOR = "----"
 DELAY_S = 0.001
@@ -440,6 +442,10 @@ class World:
             return "UPDATECLAIM " + ", ".join(f"{claim.index} for {claim.timeout_s}" for claim in message.claims)
         if isinstance(message, Inquire):
             return " ".join(["INQUIRE", *map(str, message.indices)])
+        if isinstance(message, Extension) and message.command == NAMED_RENEWAL:
+            named = read_extension(message)
+            client = self._client_name(named.chaddr)
+            return f"NAMED-RENEWAL {dotted(named.address)} for {client} {named.lease_time_s} s"
         if isinstance(message, Extension):
             name = EXTENSIONS.get(message.command, f"extension {message.command}")
             return f"{name}, {len(message.payload)} bytes"

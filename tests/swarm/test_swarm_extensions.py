@@ -21,11 +21,20 @@ eight, sixteen = st.binary(min_size=8, max_size=8), chaddrs
 messages: st.SearchStrategy[ExtensionMessage] = st.one_of(
     st.builds(swarm.Hello, bool_, u32, eight, software, u8, u8, subnets=st.just(b"") | eight),
     st.builds(swarm.LookupMessage, u32, u32, chaddrs, identities),
-    st.builds(swarm.Found, bool_, u32, u32, chaddrs, u32),
+    st.builds(swarm.Found, bool_, u32, u32, chaddrs, u32, bool_),
     st.builds(swarm.Locate, st.lists(clients, max_size=4).map(tuple)),
     st.builds(swarm.Redirect, u32, u32, chaddrs, sixteen),
     st.builds(swarm.Surrender, u32, u32, chaddrs, identities, bool_),
-    st.builds(swarm.NamedRenewal, u32, u32, chaddrs, u32, st.integers(-1, 255), st.binary(max_size=255)),
+    st.builds(
+        swarm.NamedRenewal,
+        u32,
+        u32,
+        chaddrs,
+        u32,
+        st.integers(-1, 255),
+        *[st.binary(max_size=255)] * 3,
+        *[bool_] * 3,
+    ),
     st.builds(swarm.SurrenderAck, u32, u32, chaddrs),
 )
 

@@ -44,6 +44,7 @@ Each of these questions has one owner:
 * until when a cut-off replica of a mesh may renew: ``authority/vouching.py``
 * whether a node renews and allocates: ``Authority.state``
 * which client may have an address: ``Eligibility.refusal``
+* whether a probe's answer is a stand-in's: ``ArpProbes.is_stand_in``
 * which free address goes last: ``state/ranks.py``
 * ACK, NAK or silence: ``clients/handlers/request.py``
 

@@ -256,7 +256,7 @@ class Components(State):
 
         # roaming: clients whose address is another node's
         directory = self.directory = ClientDirectory(self, placement)
-        forwarding = self.forwarding = Forwarding(self, placement, learning, authority)
+        forwarding = self.forwarding = Forwarding(self, placement, learning, authority, probes)
         self.renewals = RemoteRenewals(
             self, ownership, relayed, authority, eligibility, probes, granting, termination, forwarding
         )

@@ -45,7 +45,7 @@ def test_a_device_is_renamed_after_roaming():
 def test_a_node_without_the_key_renews_but_does_not_rename():
     pair = keyed_swarm.KeyedPair()
     before = pair.swarm.nodes[0].lease_at(pair.address)
-    pair.receive(NamedRenewal(pair.address, 7, before.chaddr, 300, 1, b"printer"))
+    pair.receive(NamedRenewal(pair.address, 7, before.chaddr, 300, 1, b"printer", b"\0other", b"\1\1p"))
     after = pair.swarm.nodes[0].lease_at(pair.address)
     assert after.expires_at > before.expires_at
-    assert after.hostname == b""
+    assert (after.hostname, after.identity, after.relay_info) == (b"", before.identity, b"")
