@@ -1,0 +1,173 @@
+"""A device that is replugged at once frees the address that is reserved for its first port."""
+
+import heapq
+import random
+from dataclasses import dataclass, replace
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import events as e
+from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet
+from ddhcp.core.state.blocks import TRANSIT_S
+from ddhcp.dhcp import constants as c
+from support.repetitions import repeated_after
+from support.segment import option, say
+from support.virtual_lan import FIRST_SERVER, mac
+from support.watched_lan import WatchedLan
+
+FAR = 0x0A140000
+RELAY = FAR + 1
+RESERVED = {1: FAR + 11, 2: FAR + 12}  # by port
+PLAIN_PORT = 3
+LAPTOP = 1
+PRINTER = 2
+SUBNET = Subnet(Network(FAR, 24), ranges=(AddressRange(FAR + 64, FAR + 95),), relays=(Network(RELAY, 32),))
+HOSTS = tuple(Reservation(circuit_ids=(b"port%d" % port,), address=address) for port, address in RESERVED.items())
+POLICY = Policy(subnets=(SUBNET,), reservations=HOSTS)
+SETTINGS = {"pool": Pool(0x0A000080, 28, 8), "lease_time_s": 3600}
+
+
+def at_port(port):
+    return {"giaddr": RELAY, "o82": option(c.RELAY_CIRCUIT_ID, b"port%d" % port)}
+
+
+def plugged_in(policy=POLICY):
+    """Return a pair, and the laptop's former dynamic address, after the laptop has just got the first port's."""
+    lan = WatchedLan(policy=policy, **SETTINGS)
+    dynamic = lan.join(LAPTOP, **at_port(PLAIN_PORT))
+    lan.run_for(60)
+    assert lan.join(LAPTOP, **at_port(1)) == RESERVED[1]
+    lan.release(RESERVED[1])
+    return lan, dynamic
+
+
+def is_free(lan):
+    return lan.join(PRINTER, **at_port(1)) == RESERVED[1]
+
+
+@pytest.mark.parametrize("at", [0, 1, None])
+@pytest.mark.parametrize("way", ["discover", "reboot"])
+def test_the_next_device_gets_the_address_of_the_port(at, way):
+    lan, dynamic = plugged_in()
+    if way == "reboot":  # one of the servers forwards this
+        assert lan.kinds(c.REQUEST, LAPTOP, at, o50=dynamic, **at_port(PLAIN_PORT)) == {c.ACK}
+    else:
+        assert lan.join(LAPTOP, at, **at_port(PLAIN_PORT)) not in (0, RESERVED[1])
+    assert is_free(lan)
+
+
+def test_a_renewal_that_was_delayed_frees_nothing():
+    lan, dynamic = plugged_in()
+    assert lan.kinds(c.REQUEST, LAPTOP, ciaddr=dynamic, **at_port(PLAIN_PORT)) == {c.ACK}
+    assert not is_free(lan)
+
+
+def test_the_address_stays_with_a_device_that_the_reservation_also_names():
+    lan = WatchedLan(policy=replace(POLICY, reservations=(replace(HOSTS[0], hostnames=(b"laptop",)),)), **SETTINGS)
+    assert lan.join(LAPTOP, o12=b"laptop", **at_port(1)) == RESERVED[1]
+    assert lan.join(LAPTOP, **at_port(PLAIN_PORT)) not in (0, RESERVED[1])
+    assert not is_free(lan)
+
+
+def test_the_address_stays_while_the_partner_has_other_reservations():
+    lan, _ = plugged_in()
+    lan.reconfigure([1], policy=replace(POLICY, reservations=(*HOSTS, Reservation((mac(9),), address=FAR + 19))))
+    lan.run_for(2)
+    assert lan.join(LAPTOP, 0, **at_port(PLAIN_PORT)) not in (0, RESERVED[1])
+    assert not is_free(lan)
+
+
+@dataclass
+class Device:
+    """``address``: the one that it uses, or 0. ``last``: the one that it asks for when it is plugged in."""
+
+    number: int
+    port: int = 0
+    address: int = 0
+    last: int = 0
+    xid: int = 0
+
+
+class Switch(WatchedLan):
+    """Devices are replugged at random, while messages are late or lost, the servers are cut apart, and one crashes.
+
+    A port has one device at a time. Fails if two devices use one address. No device answers an echo request.
+    """
+
+    expects_duplicates = True  # a device gives up its address when it is unplugged, though its lease runs
+
+    def __init__(self, seed):
+        self.devices = [Device(number) for number in range(1, 5)]
+        self.queue = []
+        self.longest_delay_s = 0.0
+        super().__init__(seed=seed, policy=POLICY, **SETTINGS)
+        self.plot = random.Random(seed)
+
+    def post(self, device, kind, **fields):
+        device.xid = next(self._xids)
+        data = say(kind, mac(device.number), xid=device.xid, **at_port(device.port), **fields).encode()
+        for server in range(2):
+            delay_s = self.plot.choice((0.001, 0.001, self.plot.uniform(0, self.longest_delay_s)))
+            heapq.heappush(self.queue, (self.now + delay_s, device.xid, server, data))
+
+    def ask(self, device):
+        if device.address:
+            self.post(device, c.REQUEST, ciaddr=device.address)
+        elif device.last:
+            self.post(device, c.REQUEST, o50=device.last)
+        else:
+            self.post(device, c.DISCOVER)
+
+    def _on_reply(self, number, effect):
+        super()._on_reply(number, effect)
+        reply = self.answers.pop().message
+        device = next((each for each in self.devices if each.port and each.xid == reply.xid), None)
+        if device is None:
+            return
+        device.xid = 0
+        if reply.message_type == c.OFFER:
+            self.post(device, c.REQUEST, o50=reply.yiaddr, o54=reply.server_identifier)
+        elif reply.message_type == c.NAK:
+            device.address = device.last = 0
+            self.ask(device)
+        else:
+            assert all(other is device or other.address != reply.yiaddr for other in self.devices)
+            device.address = device.last = reply.yiaddr
+
+    def pass_time(self, seconds):
+        until = self.now + seconds
+        while self.now < until:
+            self.run_until(min(until, self.now + 0.25, max(self.now, self.queue[0][0]) if self.queue else until))
+            while self.queue and self.queue[0][0] <= self.now:
+                _, _, server, data = heapq.heappop(self.queue)
+                self.feed(server, e.DhcpReceived("client0", data, RELAY, FIRST_SERVER + server))
+
+    def replug(self, device):
+        taken = {other.port for other in self.devices}
+        device.port = self.plot.choice([port for port in range(1, 7) if port not in taken or port == device.port])
+        device.address = 0
+        self.ask(device)
+
+    def play(self, steps):
+        self.longest_delay_s, self.loss, self.jitter_s = TRANSIT_S, 0.1, 0.5
+        for _ in range(steps):
+            device = self.plot.choice(self.devices)
+            draw = self.plot.random()
+            if draw < 0.03:
+                self.restart(self.plot.randrange(2))
+            elif draw < 0.13:
+                self.partition(draw < 0.06, splits_lan=False)
+            elif draw < 0.7 or not device.port:
+                self.replug(device)
+            else:
+                self.ask(device)
+            self.pass_time(self.plot.uniform(0.2, 5))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", repeated_after(2, range(40)))
+def test_devices_that_are_replugged_at_random_never_share_an_address(seed):
+    switch = Switch(seed)
+    switch.play(150)
+    assert switch.logged("lease-released")
