@@ -11,7 +11,8 @@ import pytest
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Policy, Probe
-from ddhcp.swarm import SwarmCodec
+from ddhcp.swarm import Hello, SwarmCodec
+from ddhcp.swarm.constants import CAPABILITIES
 from support.virtual_mesh import MESH, VirtualMesh
 
 LEASE_S = 60
@@ -105,6 +106,23 @@ def test_a_node_that_reboots_unheard_leaves_its_peers_their_shares(prefix_len):
     mesh.split(0)
     mesh.run_for(3 * LONG_S)
     assert sharers(mesh, 0) == sharers(mesh, 1)
+
+
+@pytest.mark.parametrize("is_answered", [False, True], ids=["unheard", "refused"])
+def test_a_node_that_returns_unheard_waits_for_consent_no_longer_than_in_a_split(is_answered):
+    mesh = VirtualMesh(2, CONFIG)
+    (device,) = mesh.arrive(0, gap_s=10)
+    index = POOL.index_of(device.address)
+    mesh.cut = lambda sender, receiver: sender == 0
+    cut_power(mesh, 0, off_s=LONG_S)
+    own_blocks = mesh.nodes[0]._components.own_blocks
+    assert own_blocks.is_adopted(index)
+    codec = SwarmCodec(mesh.disks[1].node.node_id, POOL.prefix, POOL.prefix_len, POOL.block_size)
+    refusal = codec.write(Hello(False, CAPABILITIES, bytes(8), "ddhcp"))
+    for _ in range(LONG_S // 20):
+        mesh.feed(0, e.SwarmReceived(refusal, mesh.addresses[1], not is_answered))
+        mesh.run_for(20)
+    assert own_blocks.is_adopted(index) == is_answered
 
 
 @pytest.mark.parametrize("is_stopped", [False, True], ids=["ddhcpd runs", "ddhcpd has gone too"])

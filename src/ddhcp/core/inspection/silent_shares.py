@@ -35,8 +35,25 @@ class SilentShares(Component):
         """Return the silent mesh nodes that still keep addresses. Without a link, nobody can be called silent."""
         if not self._sharing.is_mesh_node or self._components.learning.is_running or not self._context.link_up:
             return {}
-        silent = [peer for peer in self._peers if self._silences.of_node(peer.address, now) != TRUSTED]
-        return {peer.address: peer for peer in silent if now < kept_until(self._context, peer)}
+        retired = self._peers.retired
+        silent = [x for x in self._peers if x.address in retired or self._silences.of_node(x.address, now) != TRUSTED]
+        return {peer.address: peer for peer in silent if now < self.ends_at(peer)}
+
+    def ends_at(self, keeper: Peer) -> float:
+        """Return when a silent node's addresses become usable, if this node keeps running."""
+        if keeper.is_down and not keeper.partner_address:
+            return self._components.partners.wait_ends_at(keeper)
+        return kept_until(self._context, keeper)
+
+    def undeclared(self, now: float) -> list[NodeIdentity]:
+        """Return the :meth:`keepers` on which the operator has given no verdict."""
+        roster = self._components.roster
+        return [node for node, peer in self.keepers(now).items() if not (peer.is_down or roster.has_verdict(peer))]
+
+    def awaited_heirs(self, node: NodeIdentity, now: float) -> list[NodeIdentity]:
+        """Return the silent nodes that delay the operator's verdict on a node (``failover/heirs.py``)."""
+        peer = self._peers.get(node)
+        return [] if peer is None else [heir.address for heir in self._components.roster.awaited_heirs(peer, now)]
 
     def left(self, room: Room, silent: Keepers, now: float) -> int:
         """Return how many of a room's free addresses need none of the ``silent`` nodes."""

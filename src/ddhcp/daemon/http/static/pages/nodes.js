@@ -41,7 +41,7 @@ function Row({ node }) {
         ${node.can_retire && html`<${Remedy} command="retire" node=${name} isSmall />`}
       </div></td>
       <td>${node.devices ? html`<a href=${href("devices", "", { node: name })}>${devices}</a>` : devices}</td>
-      <td title="The node's part of the pool, leased or spare">${node.share === null ? "–" : count(node.addresses)}<span class="narrow"> addresses</span></td>
+      <td title="In the node's blocks, leased or spare. A missing node also keeps its share of the unclaimed ones">${node.share === null ? "–" : count(node.addresses)}<span class="narrow"> addresses</span></td>
       <td>${lastContact(node)}</td>
     </tr>`;
 }

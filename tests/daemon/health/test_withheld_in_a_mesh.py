@@ -1,0 +1,77 @@
+"""The status of a mesh node tells one story about withheld addresses: why, how many, whose, and until when."""
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import events as e
+from support.api_host import Host
+from support.virtual_mesh import MESH, VirtualMesh
+
+LEASE_S = 60
+CONFIG = replace(MESH, pool=Pool(0x0A000000, 26, 4), lease_time_s=LEASE_S, is_mesh_node=True)
+NAMES = ("hall", "cafe", "mill")
+
+
+def named_mesh():
+    mesh = VirtualMesh(len(NAMES), CONFIG)
+    for number, name in enumerate(NAMES):
+        mesh.feed(number, e.Reconfigure(replace(CONFIG, name=name)))
+    mesh.arrive(0, 1, 2)
+    mesh.live(30)
+    return mesh
+
+
+def told(mesh):
+    """Return the first node's count of withheld addresses, and the texts of its findings."""
+    status = Host(mesh, 0).status()
+    addresses = status["addresses"]
+    return addresses["free"] - addresses["available"], {each["name"]: each["text"] for each in status["problems"]}
+
+
+def test_the_warning_about_a_missing_node_explains_the_count():
+    mesh = named_mesh()
+    mesh.stopped.add(2)
+    mesh.live(2 * LEASE_S)
+    count, texts = told(mesh)
+    assert count > 4
+    assert f"{count} free addresses are withheld for mill: " in texts["nodes-missing"]
+    assert "within 7d 00h, if this node keeps running" in texts["nodes-missing"]
+
+
+def test_a_retired_nodes_addresses_are_counted_until_the_wait_ends():
+    mesh = named_mesh()
+    mesh.stopped.add(2)
+    mesh.live(2 * LEASE_S)
+    before, _ = told(mesh)
+    Host(mesh, 0).ask("retire", node="mill")
+    mesh.live(10)
+    count, texts = told(mesh)
+    assert (count, "takeover-pending" in texts) == (before, True)
+    mesh.live(4 * LEASE_S)
+    assert told(mesh) == (0, {})
+
+
+def test_a_retirement_that_awaits_another_node_says_so():
+    mesh = named_mesh()
+    mesh.split(0)
+    mesh.live(2 * LEASE_S)
+    mesh.stopped.add(2)
+    text = "The addresses of mill stay withheld until cafe is heard or retired too"
+    assert text in Host(mesh, 0).ask("retire", node="mill")["takeover"]
+    assert text in told(mesh)[1]["nodes-missing"]
+
+
+@pytest.mark.slow
+def test_after_a_split_no_server_is_blamed_for_a_loss():
+    mesh = named_mesh()
+    mesh.split(2)
+    mesh.live(2 * LEASE_S)
+    mesh.devices.clear()
+    mesh.run_for(LEASE_S + 30)
+    mesh.split()
+    mesh.run_for(30)
+    _, texts = told(mesh)
+    assert list(texts) == ["takeover-pending"]
+    assert texts["takeover-pending"].endswith(": a node that was cut off may have renewed them.")
