@@ -9,7 +9,7 @@ lazy from datetime import datetime
 
 from .client_search import address_order, folded, port_of
 from .columns import VERY_WIDE, WIDE, Cell, Column, sort_keys, value_of
-lazy from ..console.durations import date_and_time, duration, expiry
+lazy from ..console.durations import date_and_time, duration, expiry, is_endless
 lazy from .client_ids import device_of
 lazy from .ports import ids_of
 lazy from .vendors import vendor_text
@@ -80,8 +80,18 @@ def precision(row: Row) -> str:
     return "at most" if row.get("at_most") else "exact"
 
 
-def _zone(row: Row) -> str:
-    return datetime.fromtimestamp(row["expires_at"]).astimezone().strftime("UTC%:z")
+def _has_end(row: Row) -> bool:
+    return "expires_in_s" in row and not is_endless(row["expires_in_s"])
+
+
+def _end(row: Row) -> str | None:
+    if _has_end(row):
+        return date_and_time(row["expires_at"])
+    return "never" if "expires_in_s" in row else None
+
+
+def _zone(row: Row) -> str | None:
+    return datetime.fromtimestamp(row["expires_at"]).astimezone().strftime("UTC%:z") if _has_end(row) else None
 
 
 PORT = Column(
@@ -139,20 +149,20 @@ FIRST_EXPORTED = (
     _ADDRESS,
     Column("mac", value_of("mac")),
     Column("name", _exported_name),
-    _STATE,
+    Column("state", lambda row: "denied" if row.get("denied") else row["state"]),
     Column("node", value_of("node")),
     Column("vendor", value_of("maker")),
-    Column("expires", lambda row: date_and_time(row["expires_at"])),
+    Column("expires", _end),
 )
 
 
 def exported(*, ipv6: bool) -> list[Column]:
-    """Return the columns of a CSV file. Its rows need "expires_at", a Unix time."""
+    """Return the columns of a CSV file. Its rows need "expires_at", a Unix time, unless they are of no lease."""
     return [
         *FIRST_EXPORTED,
         *((_DUID, _IAID) if ipv6 else ()),
         Column("label", value_of("label"), is_optional=True),
         Column("zone", _zone),
-        Column("precision", precision),
+        Column("precision", lambda row: precision(row) if _has_end(row) else None),
         *(each for column in _IN_EVERY_LIST for each in column.in_csv or (column,)),
     ]

@@ -1,6 +1,7 @@
 """Devices over HTTP: the leases of both families, reservations and denials of one client make one row."""
 
 import contextlib
+import csv
 import json
 from dataclasses import replace
 
@@ -135,3 +136,27 @@ def test_a_device_with_a_name_and_options_is_not_reserved_and_shows_its_own_dns_
     assert given("guest1") == {"routers": [f"{GUESTS}1"], "dns_servers": ["192.168.1.53"], "unless_in": []}
     server.ask("set-entry", form="class", key="class phones", values={"options": {"routers": '""'}})
     assert given("phone")["unless_in"] == ["phones"]  # a lease does not record the vendor class
+
+
+@pytest.mark.slow
+def test_an_export_has_the_rows_that_a_filter_lists(tmp_path, monkeypatch):
+    with contextlib.ExitStack() as resources:
+        lan = ManagedLan6(tmp_path, monkeypatch, resources)
+        server = lan.servers[0]
+        server.ask("config-apply", toml=f'dhcp.lease-time = "infinite"\n{POLICY}')
+        lan.pass_time(10)
+        assert lan.renew(lan.arrive(2)) == {0xFFFFFFFF}
+        server.ask("deny", mac=DUAL)
+
+        def exported(path, *columns):
+            rows = csv.DictReader(server.http(f"/api/v1/{path}").removeprefix("\ufeff").splitlines())
+            return [tuple(map(row.get, columns)) for row in rows]
+
+        assert exported("clients.csv?show=denied", "mac", "state", "expires") == [
+            (DUAL, "denied", "never"), (DENIED, "denied", ""),
+        ]  # fmt: skip
+        assert exported("clients.csv?show=fixed&search=salon", "address", "state") == [("10.0.0.9", "reserved")]
+        assert sorted(exported("clients.csv", "state")) == [("denied",), ("leased",)]
+        assert [exported(f"hosts.csv?{x}", "mac") for x in ("search=salon", "show=denied")] == [[(ABSENT,)], []]
+        (file := tmp_path / "list.csv").write_text(server.http("/api/v1/clients.csv?show=all"))
+        assert server.json("reserve", "--dry-run", "--import", str(file))["counts"]["added"] == 1

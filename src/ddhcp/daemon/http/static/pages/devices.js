@@ -26,8 +26,8 @@ const MISSING = {
   endless: "did not finish its list",
 };
 
-async function download(path, name, search) {
-  const response = await read(withQuery(path, { search, family: status.get().data?.ipv6 ? "all" : "" }), { timeoutMs: TIMEOUT_MS });
+async function download(path, name, filters) {
+  const response = await read(withQuery(path, { ...filters, family: status.get().data?.ipv6 ? "all" : "" }), { timeoutMs: TIMEOUT_MS });
   // Excel reads UTF-8 only after a byte order mark. text() drops one that is there already.
   saveFile(new Blob(["\ufeff", await response.text()], { type: "text/csv" }), name);
   const omitted = response.headers.get("ddhcp-omitted");
@@ -152,7 +152,8 @@ export function Devices({ query: { search, show: chosen, subnet, node, sort, des
   const address = search && isAddress(search.trim()) ? search.trim() : null;
   const show = (chosen === "reserved" ? "fixed" : chosen) ?? (search ? "all" : undefined); // a search finds absent devices too, after the present ones
   const limit = Math.min(MAX_ROWS, Math.max(PAGE, parseInt(rows, 10) || 0));
-  const path = withQuery("devices", { search: search?.trim(), show, subnet, node, sort, descending, limit });
+  const filters = { search: search?.trim(), show, subnet, node };
+  const path = withQuery("devices", { ...filters, sort, descending, limit });
   const isPlain = !search && !subnet && !node && !sort && limit === PAGE;
   const loaded = useData(path, { firstPath: isPlain && `${path}&quick=true` });
   const { devices = [], total, nodes } = loaded.data ?? {};
@@ -180,7 +181,7 @@ export function Devices({ query: { search, show: chosen, subnet, node, sort, des
     <//>
     ${address && html`<${History} key=${address} subject=${address} at=${at} title=${`Who had ${plain(address)}`} />`}
     <div class="tools">
-      <${Button} run=${() => download("clients.csv", "clients.csv", search?.trim())}>Export leases<//>
-      <${Button} run=${() => download("hosts.csv", "reservations.csv")}>Export reservations<//>
+      <${Button} run=${() => download("clients.csv", "clients.csv", { ...filters, show: show ?? "current" })}>Export leases<//>
+      <${Button} run=${() => download("hosts.csv", "reservations.csv", filters)}>Export reservations<//>
     </div>`;
 }
