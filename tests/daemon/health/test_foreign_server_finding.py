@@ -13,8 +13,10 @@ from ddhcp.core.membership.foreign_servers import MAX_SERVERS, MAX_WINS, WIN_LAS
 from ddhcp.daemon.alerts.episodes import Episodes
 from ddhcp.daemon.health.rivals import rival_findings
 from ddhcp.dhcp import constants as c
+from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, ia
+from support.dhcp6 import address as address6
 from support.lived_in.network import ANNEX, GUESTS, HOME, Device, newcomer
 from support.lived_in.virtual import lived_in
 from support.managed_lan6 import Server
@@ -63,6 +65,7 @@ def test_both_partners_name_the_server_and_its_devices_whatever_its_range(lived_
     first, second = findings(lived_in)
     assert first == second
     assert f"Server {ROUTER} is no partner, but has given addresses to 6 devices" in first["summary"]
+    assert (f"in {ANNEX}0/24 behind the relay {ANNEX}1." if link == ANNEX else "heard on client0.") in first["summary"]
     assert '"newcomer5" (02:00:5E:10:01:05)' in first["text"]
     assert "newcomer" not in first["summary"]
     assert lived_in.logged("foreign-dhcp-server") == {0, 1}
@@ -129,6 +132,20 @@ def test_the_printed_command_accepts_one_server_after_another_in_both_families(l
 
 
 @pytest.mark.slow
+def test_each_place_of_a_server_is_named(lived_in):
+    win(lived_in, newcomer(1))
+    win(lived_in, newcomer(2, ANNEX))
+    assert f"/24 behind the relay {ANNEX}1" in findings(lived_in)[0]["summary"]
+    assert "heard on client0" in findings(lived_in)[0]["summary"]
+    client = lived_in.client(kinds=[NA], relays=[Relay(0, address6("2001:db8:1::fe"), 1)])
+    client.server_id = bytes.fromhex("0003000102005e1000fe")
+    client.send(c6.SOLICIT)
+    client.send(c6.REQUEST, [ia(NA, "fd00::5")])
+    lived_in.pass_time(10)
+    assert any("in 2001:db8:1::/64 behind the relay 2001:db8:1::fe." in each["text"] for each in findings(lived_in))
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("value", "cure"), [("fe80::1", "DUID"), ("router", "10.0.0.1"), ("10.0.0.1/24", "alone")])
 def test_a_wrong_server_identifier_is_refused_with_its_cure(lived_in, value, cure):
     assert cure in lived_in.servers[0].ctl("config", "set", f"accepted-servers={value}", status=2)
@@ -164,7 +181,7 @@ def test_a_flood_takes_bounded_room(servers):
     lan.run_for(10)
     found = lan.nodes[0].service.foreign_servers(lan.now)
     assert len(found) == min(servers, MAX_SERVERS)
-    assert all(len(each.devices) <= MAX_WINS for each in found)
+    assert all(len(each.selections) <= MAX_WINS for each in found)
 
 
 @pytest.mark.slow
