@@ -89,3 +89,12 @@ def test_a_malformed_address_of_dnsmasq_is_no_name(tmp_path: Path, field: str) -
 def test_the_imported_minimum_follows_a_shorter_lease_time(tmp_path: Path) -> None:
     text = kea(tmp_path, {}).text.replace('\nlease-time = "2h"', '\nlease-time = "10m"')
     assert _config(parse(text.encode(), "ddhcp.toml")).lease_time_s == 600
+
+
+@pytest.mark.parametrize(("style", "is_told"), [("interim", True), ("standard", False)])
+def test_the_report_says_how_to_free_the_names_of_the_interim_style(tmp_path: Path, style: str, is_told: bool) -> None:
+    text = DHCPD.replace("standard", style) + "zone 1.10.in-addr.arpa. { primary 10.1.0.53; }"
+    model = Imported(tmp_path, {"dhcpd.conf": text}, LAN).model
+    commands = [line for lines in model.next_steps.values() for line in lines if "nsupdate" in line]
+    assert [line.partition(" |")[0] for line in commands] == ["dig -k KEYFILE -p 53 @10.1.0.53 -q lan. AXFR"] * is_told
+    assert any("TXT record" in note.cause for note in model.notes) == is_told

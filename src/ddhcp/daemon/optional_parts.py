@@ -121,6 +121,7 @@ class OptionalParts:
         self.timed.add(self.names.deadline, self.names.run)
         self.api.dns_name = self.names.name_at
         self.api.why_no_dns_name = self.names.why_unnamed
+        self.api.why_not_in_dns = self.names.why_not_updated
         self.api.health.tsig_key = config.key.line() if config.key is not None else ""
 
     def configure_names(self, settings: Settings) -> None:

@@ -106,6 +106,18 @@ def test_explain_gives_the_dns_name_or_its_holder(lan):
     server.ctl("reserve", mac(2).hex(":"), "10.0.0.140")
     for subject in (DEVICE, mac(2).hex(":")):
         assert said(server, subject)[1] == "Its DNS name is pi.lan."
+    server.api.why_not_in_dns = {lan.held[1]: "it is static"}.get
+    assert said(server, DEVICE)[1] == "Its DNS name is pi.lan, but the name server cannot be updated: it is static."
+
+
+def test_the_status_has_the_names_that_cannot_be_updated(lan):
+    server = lan.servers[0]
+    state = replace(server.daemon_state(), ddns_conflicts=1, ddns_taken=("pi.lan",))
+    assert "ddns-conflict" not in [each["name"] for each in server.ask("status")["problems"]]
+    server.daemon_state = lambda: state
+    lan.pass_time(2)
+    (found,) = [each for each in server.ask("status")["problems"] if each["name"] == "ddns-conflict"]
+    assert ("pi.lan" in found["text"], "pi.lan" in found["summary"]) == (True, False)
 
 
 def test_explain_gives_one_dns_name_of_a_device_with_an_ipv4_reservation_and_an_ipv6_lease(lan):

@@ -172,7 +172,10 @@ def test_a_failing_zone_and_a_conflict_do_not_block_other_updates(dns: FakeDns) 
     dns.errors = {"bad": UpdateError("refused"), "www.lan": Conflict("www.lan")}
     reconciler = dns.start(name("pc", "bad"), name("www"), name("pc"))
     reconciler.step(5)
-    assert reconciler.status == DdnsStatus(registered=1, backlog=1, conflicts=1, error="refused")
+    assert reconciler.status == DdnsStatus(registered=1, backlog=1, conflicts=1, error="refused", taken=("www.lan",))
+    failing, taken, registered, unnamed = map(reconciler.why_not_updated, range(4))
+    assert (failing, registered, unnamed) == ("refused", None, None)
+    assert str(taken).startswith("www.lan has a record that is static")
     assert dns.conflicts == ["www.lan"]
     dns.errors.clear()
     reconciler.step(10)
