@@ -58,6 +58,7 @@ def test_a_client_roams_with_loss_while_each_node_reboots_without_its_store(mach
     assert phone.lease() == address, "also if it has forgotten its lease"
 
 
+@pytest.mark.first_case_in_ci
 @pytest.mark.parametrize("is_bridged", [False, True])
 def test_a_node_that_boots_out_of_range_leases_nothing_until_it_hears_the_mesh(machine, is_bridged):
     """With a bridge, bat0 becomes its port only after the start."""
@@ -82,6 +83,7 @@ def test_a_node_that_boots_out_of_range_leases_nothing_until_it_hears_the_mesh(m
     assert late.lease() != address
 
 
+@pytest.mark.repetition
 def test_gluon_nodes_serve_with_their_rules_and_not_without(machine):
     flags = f"""-c br-client -i br-client -N 10.0.4.0/27 -b 2 -B 600 -t 3 -s 2 --share-needs-key
         -o lease-time=3600 -o 1:4:255.255.0.0 -o 54:4:{NEXT_NODE}""".split()
@@ -122,6 +124,7 @@ def test_gluon_nodes_serve_with_their_rules_and_not_without(machine):
     assert [node.rejected() for node in nodes] == rejected
 
 
+@pytest.mark.repetition
 def test_a_gateway_attracts_dhcp_only_while_its_daemon_serves(machine):
     """Node b is between the gateways a and c."""
     a, b, c = routers(machine)
@@ -144,6 +147,7 @@ def test_a_gateway_attracts_dhcp_only_while_its_daemon_serves(machine):
     a.eventually(lambda: a.run("batctl gw_mode").strip() == "off", "the end of the gateway mode")
 
 
+@pytest.mark.repetition
 def test_a_released_address_is_leased_again_although_the_mesh_has_cached_it(machine):
     a, b = routers(machine, "ab")
     b.bridge_clients()

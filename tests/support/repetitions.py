@@ -1,5 +1,6 @@
 """Marks further seeds as repetitions, and as a pytest plugin also the models that are unchanged since a release."""
 
+import re
 import subprocess
 from collections.abc import Iterable
 from functools import cache
@@ -33,4 +34,9 @@ def _is_as_released(path: str) -> bool:
         released = subprocess.run(command, cwd=releases.ROOT, capture_output=True, check=True).stdout
     except OSError, subprocess.CalledProcessError:  # a new file, or no history
         return False
-    return released == (releases.ROOT / path).read_bytes()
+    return _without_names(released) == _without_names((releases.ROOT / path).read_bytes())
+
+
+def _without_names(source: bytes) -> bytes:
+    """A test that is only renamed verifies nothing new."""
+    return re.sub(rb"\bdef test_\w+", b"", source)
