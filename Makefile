@@ -21,8 +21,7 @@ PACKET_PATH_TESTS := tests/dhcp tests/dhcp6 tests/swarm tests/store tests/scenar
 	tests/daemon/test_effect_runner.py
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
-# test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
-ON_COMPILED := -o pythonpath="build/compiled tests" --ignore tests/core/test_outbox.py
+ON_COMPILED := -o pythonpath="build/compiled tests"
 # Importing schemathesis would cost each worker seconds.
 SLOW_NETNS := -m "slow and netns" -p no:schemathesis
 FRESH_SEED := $${DDHCP_SEED:-$$(shuf -i 2-999999999 -n 1)}
@@ -45,7 +44,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: bench-setup evaluation flood fuzz kill-test mutation performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
 .PHONY: compiled test-all test-slow test-network test-emulated test-packages test-compiled
-.PHONY: test-models test-flood test-programs quick-programs
+.PHONY: test-models test-flood test-programs quick-programs costly-tests
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -59,9 +58,9 @@ $(VENV)/runtime.stamp: requirements/runtime.lock pyproject.toml
 	@tools/venv
 
 # Installs a dependency group of pyproject.toml. uv takes a fraction of pip's time, but does not read pip's
-# configuration, which may name the only reachable index.
+# configuration, which may name the only reachable index. It writes no bytecode, since most modules are never imported.
 LOCKED := --quiet --require-hashes --constraint requirements/dev.lock
-install_group = tools/as-owner $(BIN)/uv pip install $(LOCKED) --python $(VENV) --compile-bytecode --group $1 || \
+install_group = tools/as-owner $(BIN)/uv pip install $(LOCKED) --python $(VENV) --group $1 || \
 	tools/as-owner $(BIN)/pip install $(LOCKED) --disable-pip-version-check --group $1
 
 $(VENV)/test.stamp: requirements/dev.lock $(VENV)/runtime.stamp
@@ -137,6 +136,9 @@ quick-programs:
 test: ## run the quick tests, with real DHCP clients in network namespaces
 	@$(MAKE) --no-print-directory --jobs 2 $(VENV)/test.stamp quick-programs
 	@PYTHONPATH=tests tools/as-owner --stay-root $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
+
+costly-tests: $(VENV)/test.stamp quick-programs ## list the quick tests that do too much work as slow (PYTEST_ARGS=FILE for some)
+	@$(PYTEST) -n $(JOBS) -m "not slow and not netns" --hypothesis-profile=quick --costly=list $(PYTEST_ARGS)
 
 test-all: ## run .ci/run with all repetitions and a fresh seed (as root; DDHCP_SEED=N repeats a run, STAGES=... a part)
 	@DDHCP_REPETITIONS=1 DDHCP_SEED=$(FRESH_SEED) .ci/run $(STAGES)

@@ -25,6 +25,7 @@ pytest_plugins = [
     "support.seeds",
     "support.thread_guard",
     "support.times",
+    "support.work_limit",
     "support.write_guard",
 ]
 

@@ -22,6 +22,7 @@ EXAMPLES = [
 ]
 
 
+@pytest.mark.always_quick
 def test_generated_documents_are_up_to_date() -> None:
     command = [sys.executable, str(ROOT / "tools" / "documents.py"), "--check"]
     result = subprocess.run(command, capture_output=True, text=True)

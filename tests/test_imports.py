@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.always_quick
+
 SOURCE = Path(__file__).resolve().parent.parent / "src"
 
 # The pure packages, and the project packages that each may import.

@@ -11,8 +11,11 @@ import pytest
 
 from ddhcp.daemon.logs.catalogue import BY_NAME, EVENTS
 
+pytestmark = pytest.mark.always_quick
+
 SOURCE = Path(__file__).resolve().parent.parent / "src" / "ddhcp"
 PACKAGES = ("core", "daemon", "settings", "store")
+FUNCTIONS = ("log", "log_client", "write", "Log")
 
 
 @dataclass(frozen=True)
@@ -49,11 +52,14 @@ def fields_of(call: ast.Call) -> frozenset[str]:
 
 
 def calls_in(path: Path) -> Iterator[Call]:
-    for node in ast.walk(ast.parse(path.read_text())):
+    source = path.read_text()
+    if not re.search(rf"\b({'|'.join(FUNCTIONS)})\(", source):  # each worker would parse all files for seconds
+        return
+    for node in ast.walk(ast.parse(source)):
         if not isinstance(node, ast.Call) or len(node.args) < 2:
             continue
         name = node.func.attr if isinstance(node.func, ast.Attribute) else getattr(node.func, "id", "")
-        if name not in ("log", "log_client", "write", "Log"):
+        if name not in FUNCTIONS:
             continue
         level, pattern = level_of(node.args[0]), pattern_of(node.args[1])
         is_level = level is not None or (isinstance(node.args[0], ast.Name) and node.args[0].id == "level")

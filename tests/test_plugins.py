@@ -1,4 +1,4 @@
-"""The plugins that choose the tests of a level, list their times, find leaked threads, and end tests that hang."""
+"""The plugins that choose the tests of a level, measure and limit their cost, and catch leaked threads and hangs."""
 
 import os
 import re
@@ -51,6 +51,27 @@ def test_computes_outside_python(): sum(itertools.repeat(0))
 @pytest.mark.slow
 def test_follows(): pass
 """
+WORK = """
+import subprocess, sys, pytest
+def work(steps):
+    for _ in range(steps): pass
+@pytest.fixture(scope="module")
+def shared(): work(500_000)
+@pytest.fixture
+def own(): work(500_000)
+def test_cheap(shared): work(50_000)
+@pytest.mark.parametrize("steps", [0, 250_000])
+def test_near_the_limit(steps): work(steps)
+def test_loops(): work(500_000)
+def test_fixture(own): pass
+def test_starts_python():
+    for _ in range(2): subprocess.run([sys.executable, "-Sc", ""])
+@pytest.mark.always_quick
+def test_invariants(): work(500_000)
+def test_promise(): work(500_000)
+def test_safety(): work(500_000)
+def test_listed(): work(500_000)
+"""
 
 
 def run(directory: Path, sample: str, plugin: str, *arguments: str, **variables: str) -> str:
@@ -87,3 +108,24 @@ def test_a_test_that_hangs_fails_and_the_others_go_on(tmp_path: Path) -> None:
     assert re.findall(r"^PASSED \S+::test_(\w+)", output, re.MULTILINE) == ["waits", "follows"]
     assert re.findall(r"^FAILED \S+::test_(\w+)", output, re.MULTILINE) == ["waits_for_ever", "computes_outside_python"]
     assert re.search(r"test_sample.py\", line \d+ in test_waits_for_ever", output)
+
+
+def test_a_quick_test_with_too_many_steps_fails_until_it_is_listed(tmp_path: Path) -> None:
+    for name, text in {
+        "tests/costly.txt": "test_sample.py::test_listed test_sample.py::test_gone gone.py::test_a",
+        "tests/rules.md": "`test_loops` ## Promises of durability `test_promise` ## Cases of Kea `test_loops`",
+        "docs/development/safety.md": "`test_safety`",
+    }.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+
+    def outcomes(mode: str, outcome: str, *arguments: str) -> list[str]:
+        output = run(tmp_path, WORK, "support.work_limit", "-m", "not slow", f"--costly={mode}", *arguments)
+        return re.findall(rf"^{outcome} \S+::test_(\w+)", output, re.MULTILINE)
+
+    assert outcomes("refuse", "FAILED") == ["loops", "fixture", "starts_python"]
+    assert outcomes("list", "FAILED", "-p", "xdist", "-n", "1") == []
+    listed = re.findall(r"::test_(\w+)", (tmp_path / "tests/costly.txt").read_text())
+    assert listed == ["fixture", "listed", "loops", "near_the_limit", "starts_python"]
+    assert outcomes("refuse", "PASSED") == ["cheap", "invariants", "promise", "safety"]
+    assert "listed" in outcomes("quick", "PASSED")

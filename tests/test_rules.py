@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.always_quick
+
 HERE = Path(__file__).parent
 RULES, _, KEA = (HERE / "rules.md").read_text().partition("## Cases of Kea's unit tests")
 ROWS = re.findall(r"^\| ([A-Z]\d+) \| ([^|]+) \|(?: (RFC [^|]+) \|)?", RULES, re.MULTILINE)

@@ -14,6 +14,8 @@ from xml.etree import ElementTree
 
 import pytest
 
+pytestmark = pytest.mark.always_quick
+
 ROOT = Path(__file__).resolve().parents[1]
 CORE = Path("src/ddhcp/core")
 CHANGES = tomllib.loads((ROOT / "tests/safety_changes.toml").read_text("utf-8"))

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.always_quick
+
 CORE = Path(__file__).resolve().parent.parent / "src" / "ddhcp" / "core"
 
 # A table's variable name, its methods that change it, and the one layer outside state/ that may call them.
@@ -59,7 +61,8 @@ def test_only_authority_reads_what_is_behind_the_states(field: str) -> None:
 
 def test_only_the_agreement_and_the_tables_change_how_a_binding_ends() -> None:
     def is_writer(path: Path) -> bool:
-        nodes = ast.walk(ast.parse(path.read_text()))
+        source = path.read_text()
+        nodes = ast.walk(ast.parse(source)) if ".ending" in source else ()
         return any(isinstance(x, ast.Attribute) and x.attr == "ending" and isinstance(x.ctx, ast.Store) for x in nodes)
 
     writers = {path.name for path in CORE.rglob("*.py") if is_writer(path)}

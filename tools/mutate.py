@@ -61,7 +61,7 @@ source_paths = ["src"]
 only_mutate = {sources}
 pytest_add_cli_args_test_selection = {tests}
 pytest_add_cli_args = [
-    "-m", "not slow and not netns", "--tb=no", "--hypothesis-profile=mutation",
+    "-m", "not slow and not netns", "--costly=quick", "--tb=no", "--hypothesis-profile=mutation",
     "-k", "not another_process",  # which cannot import mutmut
     "--disable-plugin-autoload", "-p", "hypothesispytest", "-p", "no:cacheprovider",
 ]

@@ -5,7 +5,9 @@ import socket
 from collections.abc import Iterator
 from pathlib import Path
 
-from scapy.all import IP, UDP, IPv6, rdpcap
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.utils import rdpcap
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f

@@ -4,6 +4,7 @@ import random
 from dataclasses import dataclass
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import settings
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
@@ -15,6 +16,8 @@ from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec, UpdateClaim
 from support.segment import keep
+
+pytestmark = pytest.mark.always_quick
 
 POOL = Pool(0x0A000000, 26, 8)
 GATEWAY = POOL.prefix + 1

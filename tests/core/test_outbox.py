@@ -22,6 +22,8 @@ from ddhcp.core.events import SendFailed
 from ddhcp.core.outbox import GRANTED, GRANTED6, Outbox
 from ddhcp.core.records import StoredLease
 
+pytestmark = pytest.mark.interpreted  # mypyc forbids the subclass below; the effect runner's tests cover that build
+
 ADDRESSES = st.integers(1, 4)
 
 

@@ -1,6 +1,7 @@
 """Parsing of ddhcpd's control responses."""
 
 import json
+import string
 from pathlib import Path
 
 import pytest
@@ -156,7 +157,10 @@ def test_option_table_round_trip(options: dict[int, bytes], lease_time_s: int, o
     }
 
 
-@given(st.dictionaries(st.from_regex(r"[a-z][a-z0-9_.\-]{0,20}", fullmatch=True), counts))
+NAME_CHARACTERS = string.ascii_lowercase + string.digits + "_.-"
+
+
+@given(st.dictionaries(st.from_regex(r"[a-z][a-z0-9_.\-]{0,20}", fullmatch=True, alphabet=NAME_CHARACTERS), counts))
 def test_statistics_round_trip(stats: dict[str, int]) -> None:
     data = parse_statistics(statistics_text(stats))
     assert data == dict.fromkeys(CLASSIC_STATISTICS, 0) | stats

@@ -5,7 +5,9 @@ from pathlib import Path
 import fuzz_dhcp6
 from fuzz_peers import EXTENSIONS, KEYS, Known, Peer
 from fuzz_source import Source
-from scapy.all import IP, UDP, IPv6, rdpcap
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.utils import rdpcap
 
 from ddhcp import swarm
 from ddhcp.control_protocol.protocol import Command, Request

@@ -73,6 +73,7 @@ def test_a_refused_offer_is_reported_unless_a_fault_may_have_overtaken_it(
     assert run(simulation).invariants() == ["I19"] * is_reported
 
 
+@pytest.mark.interpreted
 def test_a_node_that_keeps_waking_at_one_instant_ends_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Node, "deadline", lambda self, now=0.0: 0.0)
     report = run(LanSimulation(PAIR, faults=[]))
@@ -80,6 +81,7 @@ def test_a_node_that_keeps_waking_at_one_instant_ends_the_run(monkeypatch: pytes
     assert report.ended_at < PAIR.boot_spread_s + 1
 
 
+@pytest.mark.interpreted
 def test_a_node_whose_tables_disagree_is_reported() -> None:
     simulation = LanSimulation(PAIR.replaced(safety_s=300.0), faults=[ARRIVAL])
 

@@ -12,6 +12,7 @@ from collections import Counter
 
 import pytest
 
+import ddhcp
 from ddhcp.testbed import kernel
 from support import levels, prerequisites
 
@@ -23,6 +24,8 @@ def main(jobs: str, netns_jobs: str, *arguments: str) -> int:
         print(reason, file=sys.stderr)
     if lacks and prerequisites.are_all_required():
         return 1
+    # In a fresh clone, each worker would compile the sources.
+    subprocess.run([sys.executable, "-m", "compileall", "-qq", "-j0", *ddhcp.__path__], check=False)
     with tempfile.NamedTemporaryFile("r") as skips:
         status = _run_all(jobs, netns_jobs, f"--skips-to={skips.name}", *arguments)
         reasons = Counter(skips.read().splitlines())
@@ -52,8 +55,8 @@ def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
 def _pytest(jobs: str, marks: str, *arguments: str) -> list[str]:
     command = [sys.executable, "-m", "pytest", "-rfE", "--dist", "worksteal", "-n", jobs, "-m", marks]
     is_full_run = prerequisites.are_all_required() and levels.has_repetitions()
-    if not is_full_run:
-        command.append("--hypothesis-profile=quick")
+    # The full run also has the costly tests on the sources. Its steps are not counted, since they follow the seed.
+    command += ["--costly=quick"] if is_full_run else ["--costly=refuse", "--hypothesis-profile=quick"]
     return [*command, *arguments]
 
 

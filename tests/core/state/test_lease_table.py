@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
@@ -11,6 +12,8 @@ from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.core.state.lease import ACTIVE, ASSIGNED, SELF, TAKEN, Lease, LeaseState
 from ddhcp.core.state.leases import LeaseTable
+
+pytestmark = pytest.mark.always_quick
 
 POOL = Pool(0x0A000000, 27, 4)
 BLOCKS = st.integers(0, POOL.block_count - 1)

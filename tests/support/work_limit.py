@@ -1,0 +1,142 @@
+"""A pytest plugin that limits the work of a quick test, and makes the tests in tests/costly.txt slow.
+
+Work is counted in steps: calls of Python functions, and jumps such as the rounds of a loop. Unlike a time, that count
+does not depend on the machine or its load. A fixture that tests share does not count.
+"""
+
+import os
+import re
+import sys
+from collections.abc import Generator
+from functools import cache, lru_cache
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+LIMIT = 300_000  # about a fifth of a second
+# The first test to need a module or a cached result has more steps, so the list leaves a wide margin.
+LISTED_FROM = LIMIT // 4
+PYTHON_PROCESS = 200_000  # the steps of another process are out of sight
+LIST = "tests/costly.txt"
+HEADING = "# These tests are slow without a marker. `make costly-tests` adds to this list.\n"
+_TOOL = 4  # an identifier of sys.monitoring that debuggers and profilers leave free
+
+_count = lru_cache(maxsize=0)(slice)  # counts its calls as misses, in a fraction of the time of a Python function
+_correction = 0
+_BEGAN = pytest.StashKey[int]()
+_STEPS = pytest.StashKey[int]()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--costly",
+        choices=("refuse", "list", "quick"),
+        help=f"refuse: fail quick tests with too many steps; list: add them to {LIST}; quick: ignore that list",
+    )
+
+
+@cache
+def _listed(root: Path) -> set[str]:
+    return set((root / LIST).read_text("utf-8").removeprefix(HEADING).split())
+
+
+@cache
+def _promised(root: Path) -> set[str]:
+    """Return the names of the tests that the safety page or a promise calls quick."""
+    promises = (root / "tests/rules.md").read_text("utf-8").partition("## Promises of durability")[2]
+    text = promises.partition("## Cases of Kea")[0] + (root / "docs/development/safety.md").read_text("utf-8")
+    return set(re.findall(r"`(test_\w+)`", text))
+
+
+def _function(nodeid: str) -> str:
+    return nodeid.partition("[")[0]
+
+
+def _is_exempt(item: pytest.Item) -> bool:
+    is_promised = _function(item.name) in _promised(item.config.rootpath)
+    return is_promised or any(map(item.get_closest_marker, ("always_quick", "netns", "slow")))
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if item.config.option.costly == "quick":
+        return
+    if _function(item.nodeid) in _listed(item.config.rootpath) and not _is_exempt(item):
+        item.add_marker("slow")
+
+
+def _is_counting(config: pytest.Config) -> bool:
+    return config.option.costly in ("refuse", "list")
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    if not _is_counting(session.config) or all(map(_is_exempt, session.items)):
+        return
+    events = sys.monitoring.events
+    sys.monitoring.use_tool_id(_TOOL, __name__)
+    for event in (events.PY_START, events.JUMP):
+        sys.monitoring.register_callback(_TOOL, event, _count)
+    sys.monitoring.set_events(_TOOL, events.PY_START | events.JUMP)
+    sys.addaudithook(_note_process)
+
+
+def _note_process(event: str, arguments: tuple[Any, ...]) -> None:
+    global _correction
+    if event == "subprocess.Popen" and os.path.dirname(arguments[0]) == os.path.dirname(sys.executable):
+        _correction += PYTHON_PROCESS
+
+
+def _steps() -> int:
+    return _count.cache_info().misses + _correction
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> Generator[None, object, object]:
+    global _correction
+    before = _steps()
+    try:
+        return (yield)
+    finally:
+        if fixturedef.scope != "function":
+            _correction -= _steps() - before
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> None:
+    item.stash[_BEGAN] = _steps()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
+    yield
+    if not _is_counting(item.config) or _is_exempt(item):
+        return
+    steps = item.stash[_STEPS] = _steps() - item.stash[_BEGAN]
+    if steps > LIMIT and item.config.option.costly == "refuse":
+        pytest.fail(
+            f"{steps:,} steps are too many for a quick test, which may take {LIMIT:,}. Make it cheaper, mark it slow, "
+            f"or run `make costly-tests PYTEST_ARGS={item.location[0]}`.",
+            pytrace=False,
+        )
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    report.steps = item.stash.get(_STEPS, 0)  # the report takes them out of the worker
+    return report
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    if config.option.costly != "list" or hasattr(config, "workerinput"):
+        return
+    root = config.rootpath
+    found = {_function(each.nodeid) for each in terminalreporter.stats.get("passed", ()) if each.steps > LISTED_FROM}
+    kept = {name for name in _listed(root) if _exists(root, name)}
+    (root / LIST).write_text(HEADING + "".join(f"{name}\n" for name in sorted(kept | found)), "utf-8")
+    terminalreporter.write_line(f"Tests added to {LIST}: {len(found)}")
+
+
+def _exists(root: Path, name: str) -> bool:
+    file, outermost, *_ = name.split("::")
+    return (root / file).exists() and bool(re.search(rf"\b{outermost}\b", (root / file).read_text("utf-8")))
