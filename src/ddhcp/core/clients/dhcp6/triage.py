@@ -12,17 +12,19 @@ from ....dhcp6.summary import link_addresses, summarise
 from ....primitives.identifiers import NodeIdentity
 from ...events import Dhcp6Received
 from ...ipv6.slots import slot_of
-from ...priorities import NEW, PARTNERS, RENEWING, SELECTING, Place
+from ...priorities import ELSEWHERE, NEW, PARTNERS, RENEWING, RETURNING, SELECTING, Place
 from ...state.component import Component, State
 from ..admission.load_balancing import LoadBalancer
+from .holders import Holders
 
 
 class Triage6(Component):
     """Finds the place of a datagram in the queues of an overloaded server."""
 
-    def __init__(self, state: State, balancer: LoadBalancer) -> None:
+    def __init__(self, state: State, balancer: LoadBalancer, holders: Holders) -> None:
         super().__init__(state)
         self._balancer = balancer
+        self._holders = holders
 
     def place_of(self, event: Dhcp6Received, now: float) -> Place:
         """Return the place of any datagram from a client link."""
@@ -33,7 +35,10 @@ class Triage6(Component):
             return (RENEWING if is_renewal else SELECTING) if is_known else NEW, duid, event.data
         relay = _relay(event)
         if kind == c.SOLICIT:
-            priority = PARTNERS if self._balancer.leaves_to_partner6(event.link, relay, duid, now) else NEW
+            is_known = self._holders.has_lease_of_duid(duid)
+            priority = RETURNING if is_known else NEW
+            if self._balancer.leaves_to_partner6(event.link, relay, duid, now):
+                priority = ELSEWHERE if is_known else PARTNERS
         else:
             priority = SELECTING if self.names_own_lease(event) else NEW
         return priority, duid, relay.to_bytes(16, "big") + first_ia
