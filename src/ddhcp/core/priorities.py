@@ -12,5 +12,8 @@ ELSEWHERE: Final = 3  # a returning client that a partner should serve, or a ren
 NEW: Final = 4  # any unknown sender, which may be forged
 PARTNERS: Final = 5  # a new client that a partner should serve
 
+# The most clients that one event resumes from a wait. The next Wake goes on, so that peers and renewals get between.
+RESUMED_AT_ONCE: Final = 64
+
 # A message's priority, its machine, and its exchange there. A later message of that exchange makes it obsolete.
 type Place = tuple[int, bytes, bytes]
