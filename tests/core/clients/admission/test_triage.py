@@ -36,6 +36,13 @@ def test_an_offer_gives_priority_only_to_the_request_that_follows_it():
     assert [place(segment, message)[0] for message in said] == [SELECTING, NEW, NEW]
 
 
+def test_a_held_offer_gives_priority_also_when_its_discover_is_forgotten():
+    segment = Segment()
+    offered = segment.ask(discover(1)).address
+    selection = e.DhcpReceived(segment.link.name, request(1, o50=offered, o54=SERVER).encode(), 0, SERVER)
+    assert segment.node.place_of(selection, segment.now + 3600)[0] == SELECTING
+
+
 def test_a_discover_or_request_replaces_only_those_of_its_own_identity_and_relay():
     segment = Segment()
     first = place(segment, discover(1, o61=b"\0a"))[1:]
