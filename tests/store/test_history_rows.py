@@ -125,10 +125,10 @@ def test_on_a_full_disk_no_row_is_moved(store, clock):
 
 def test_a_peer_gets_an_end_mark_as_one_in_whole_seconds_too(store, clock):
     clock.uptime_s = 2 * DAY_S
-    store.commit([entry(10, 99), entry(50.5, 50.5)])
+    store.commit([entry(10, 99), entry(50.5, 50.5), entry(50.7, 200)])
     rows = read_periods(store.path, HistoryQuery(None, 0, DAY_S))
-    (period,) = combined(row.with_times(int) for row in rows)
-    assert (period.heard_at, period.ended_at, rows[1].with_times(int).is_end_mark) == (*[BOOTED_AT + 50] * 2, True)
+    copied = combined(row.with_times(lambda at: int(at) - BOOTED_AT) for row in rows)
+    assert [row[2:5] for row in copied] == [(50, 50, 200), (10, 49, 49)]
 
 
 def test_a_copy_adds_the_servers_name_once(store):

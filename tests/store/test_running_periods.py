@@ -91,6 +91,12 @@ def test_only_a_plain_renewal_prolongs_a_period(store, change, expected, filed):
     assert (times(store), count_periods(store.path)) == (expected, filed)
 
 
+def test_an_ack_that_a_delay_dates_before_the_last_release_follows_it(store):
+    store.commit([end(500.1)])
+    store.commit([ack(since=499.9, at=499.9)])
+    assert times(store) == [(10, 500, 500), (500, 500, 1400)]
+
+
 def test_a_port_that_becomes_known_begins_no_period(store):
     store.commit([ack(at=10, address=2, relay_info=b"")])
     store.commit([ack(address=2)])

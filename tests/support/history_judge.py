@@ -93,7 +93,7 @@ class Judge:
                         assert _covers(named, start, end), f"a running lease is missing: {ack}; {case}"
                 for period in own:
                     # An upper limit may be late by any time, but the device had the address until it was last heard.
-                    sure_until = period["heard_at"] if period["at_most"] else period["ended_at"] or now
+                    sure_until = period["heard_at"]  # which is the end if that is exact
                     for start, end, margin_s in (
                         (period["began_at"], sure_until, MARGIN_S),
                         (sure_until, period["ended_at"] or now, math.inf),
