@@ -63,7 +63,17 @@ WITHOUT_COLUMN = {
     *OF_HISTORY,
 }
 # What one node knows about its own row and its replicas. Each node has its own values.
-OF_ONE_NODE = {"granted_s", "held_until", "allocator", "is_pending", "is_unsent", "has_agreed", "stamp", "peer_stamps"}
+OF_ONE_NODE = {
+    "left_at",
+    "granted_s",
+    "held_until",
+    "allocator",
+    "is_pending",
+    "is_unsent",
+    "has_agreed",
+    "stamp",
+    "peer_stamps",
+}
 NOT_SHOWN = {*WITHOUT_COLUMN, *OF_ONE_NODE, "generation", "term_s", "relay_info", "fqdn_flags"}
 NOT_LISTED = NOT_SHOWN - {"fqdn_flags", "relay_info"}  # for peers
 
@@ -86,9 +96,10 @@ BLANKS = {
 }
 SAMPLE = replace(StoredLease(**distinct_values(StoredLease)), state="leased", identity=b"\0identifier")
 SAMPLE.recorded_until = -math.inf  # as loaded from a row without a period
+SAMPLE.left_at = math.inf
 ROWS = [
     replace(SAMPLE, has_agreed=False),
-    replace(SAMPLE, state="kept", granted_s=0, held_until=0.0, released_at=50.0, is_pending=False),
+    replace(SAMPLE, state="kept", granted_s=0, held_until=0.0, released_at=50.0, is_pending=False, left_at=40.0),
 ]
 
 

@@ -20,6 +20,7 @@ from .bindings.address_space import AddressSpace
 from .bindings.eligibility import Eligibility
 from .bindings.ended_reservations import EndedReservations
 from .bindings.expiry_agreement import ExpiryAgreement
+from .bindings.forgetting import Forgetting
 from .bindings.grant_order import GrantOrder
 from .bindings.granting import Granting
 from .bindings.late_ends import LateEnds
@@ -214,6 +215,7 @@ class Components(State):
         granting = self._granting = Granting(
             self, partners, authority, lease_times, order, publisher, ack_gate, selector, termination
         )
+        forgetting = Forgetting(self, publisher)
         self.restorer = Restorer(self, own_blocks, order, publisher)
 
         # failover: takeover and address balancing
@@ -341,7 +343,7 @@ class Components(State):
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, while_linked,
             self.peer_log, self.lowered_terms, self.persisted_peers, persisted_claims, Step(self.sightings.expire),
             Step(self.settle), Step(self.ensure_supply),
-            self.usage, self.configuration_delay,
+            self.usage, self.configuration_delay, forgetting,
         )  # fmt: skip
         self.schedule = Schedule(
             lambda: True, forwarding.pending, self.supervisor, while_running, Step(self.settle), channels

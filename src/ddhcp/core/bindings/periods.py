@@ -103,6 +103,8 @@ class Periods(Component):
         lease = self._leases.at(address)
         if lease is not None and lease.ended_at > LONG_AGO:
             return StoredPeriod(lease.acked_since, lease.ended_at, lease.ended_at, is_over=True)
+        if lease is not None and lease.is_forgotten:
+            return StoredPeriod(LONG_AGO, LONG_AGO, math.inf, is_over=True)
         if lease is None or (lease.state is not LEASED and lease.state is not KEPT):
             return None if self._may_run_elsewhere(address) else StoredPeriod(LONG_AGO, LONG_AGO, math.inf, True)
         if not self._knows_ack(lease):
