@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from ddhcp.core.policy import Limits, Policy
 from ddhcp.core.state.decision_log import FEW_REQUESTS, KEPT_PER_CLIENT, MAX_CLIENTS, Decision, Decisions, HeardRequest
-from ddhcp.core.state.limits import MAX_BUCKETS, RateLimiter
+from ddhcp.core.state.limits import MAX_BUCKETS, RateLimiter, Recent
 from support.segment import Segment, discover
 
 
@@ -45,10 +45,21 @@ def test_memory_is_bounded() -> None:
         key = number.to_bytes(16, "big")
         limiter.allows(key, 0)
         decisions.note(key, 0, "DISCOVER", "offered")
-    assert len(limiter) == MAX_BUCKETS
+    assert MAX_BUCKETS / 2 <= len(limiter) <= MAX_BUCKETS
     assert len(decisions) == MAX_CLIENTS
     assert decisions.latest(bytes(16)) is None
     assert decisions.latest(key) == Decision(0, "DISCOVER", "offered", "", 0)
+
+
+def test_a_cache_keeps_an_entry_for_its_time_and_forgets_it_in_both_generations() -> None:
+    cache: Recent[int, str] = Recent(size=9, keep_s=10)
+    for key, now in ((1, 0), (2, 9), (3, 10), (2, 19)):
+        cache.put(key, f"at {now}", now)
+    assert [cache.get(key) for key in (1, 2, 3)] == ["at 0", "at 19", "at 10"]
+    cache.discard(2)
+    assert cache.get(2) is None
+    cache.put(4, "at 20", 20)
+    assert [cache.get(key) for key in (1, 3)] == [None, "at 10"]
 
 
 def test_visitors_that_have_left_do_not_fill_the_tables() -> None:
