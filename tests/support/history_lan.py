@@ -127,7 +127,8 @@ class Daemon:
         while not self.committer.is_idle:
             self.runner.on_committed(now)
             self.runner.flush()
-        self._node_due_at = self._node.deadline() or math.inf
+        due_at = self._node.deadline()
+        self._node_due_at = math.inf if due_at is None else due_at
         self.due_at = min(self._node_due_at, self.history.deadline(), self.cluster.history.requests.deadline())
 
 
