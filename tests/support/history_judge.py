@@ -91,17 +91,15 @@ class Judge:
                     end = min(last, min(until, ack.holding.ends_at, now) - self._blur_s)
                     if start <= end and self._must_know(server, ack, now):
                         assert _covers(named, start, end), f"a running lease is missing: {ack}; {case}"
+                allowed = [self._allowed(server, ack, messages, now, MARGIN_S) for ack in acks]
                 for period in own:
-                    # An upper limit may be late by any time, but the device had the address until it was last heard.
-                    sure_until = period["heard_at"]  # which is the end if that is exact
-                    for start, end, margin_s in (
-                        (period["began_at"], sure_until, MARGIN_S),
-                        (sure_until, period["ended_at"] or now, math.inf),
-                    ):
-                        limits = (self._named_until(server, ack, messages, now, margin_s) for ack in acks)
-                        allowed = [(ack.at - self._blur_s, limit) for ack, limit in zip(acks, limits, strict=True)]
+                    # An end that is not exact may be late by any time, but not past the next device.
+                    heard_at, ended_at = period["heard_at"], period["ended_at"] or now
+                    last_acks = [ack for ack in acks if heard_at - self._blur_s <= ack.at <= ended_at + self._blur_s]
+                    at_most = allowed + [self._allowed(server, ack, messages, now, math.inf) for ack in last_acks]
+                    for start, end, spans in ((period["began_at"], heard_at, allowed), (heard_at, ended_at, at_most)):
                         start, end = max(first, start), min(last, end)
-                        assert start > end or _covers(allowed, start, end), f"no lease at={start}; {case}"
+                        assert start > end or _covers(spans, start, end), f"no lease at={start}; {case}"
         for period in periods:
             assert any(each.mac == period["mac"] for each in self.messages[period["address"]]), f"invented: {period}"
 
@@ -110,8 +108,8 @@ class Judge:
         ends = [each.until if each.mac == device else each.at for each in messages]
         return any(abs(end - at) <= self._blur_s for end in ends)
 
-    def _named_until(self, server, ack, messages, now, margin_s):
-        """Return until when a server may name a device because of one ACK."""
+    def _allowed(self, server, ack, messages, now, margin_s):
+        """Return the span in which a server may name a device because of one ACK."""
         until = ack.until + margin_s
         for later in messages[bisect_right(messages, ack.at, key=attrgetter("at")) :]:
             if later.at >= until:
@@ -119,7 +117,7 @@ class Judge:
             sooner = later.at + (margin_s if later.mac == ack.mac else 0)
             if sooner < until and self._must_know(server, later, now):
                 until = sooner
-        return until + self._blur_s
+        return ack.at - self._blur_s, until + self._blur_s
 
     def _must_know(self, server, message, now):
         """Whether a server took part in a message, or ran beside one that knew of it, then or when it next started."""
