@@ -152,6 +152,11 @@ def test_a_devices_period_ends_where_a_recent_row_has_the_next_device(store):
     assert periods(store, PHONE) == [(0, 500)]
 
 
+def test_a_brief_lease_does_not_hide_the_device_that_ends_a_period(store):
+    store.commit([copy(0, 10, 900), copy(10, 10, 10, LAPTOP), copy(500, 600, 600, LAPTOP)])
+    assert periods(store, PHONE) == [(0, 500)]
+
+
 def test_a_copied_period_ends_that_of_the_former_device(store, clock):
     store.commit([copy(0, 0, 9e5)])
     store.commit([copy(100, 200, 200, LAPTOP)])
