@@ -8,6 +8,7 @@ import pytest
 
 from ddhcp.ctl.kea_subnets import KeaSubnets
 from ddhcp.ctl.lease_files import dnsmasq_lines, kea_lines
+from ddhcp.dhcp6.constants import OPT_CLIENT_FQDN
 from support.lived_in.network import GUESTS, HOME, Device
 from support.lived_in.virtual import LivedInLan, lived_in
 from support.managed_lan6 import Server
@@ -29,6 +30,8 @@ def test_no_withheld_name_is_exported(lived_in: LivedInLan) -> None:
     withheld = [Device(name, 0x300 + number) for number, name in enumerate(("wpad", "Cellar", "Printer", "TV"))]
     withheld += [Device("visitor", 0x308, GUESTS), Device("spy", 0x309, vendor_class=b"private")]
     lived_in.residents.move_in([*withheld, Device("reserved", 0x310)])
+    for name in (b"six", b"isatap"):
+        lived_in.client(options={OPT_CLIENT_FQDN: bytes((1, len(name))) + name}).boot()
     lived_in.pass_time(10)
     addresses = lived_in.residents.addresses
     for server in lived_in.servers:
@@ -36,6 +39,7 @@ def test_no_withheld_name_is_exported(lived_in: LivedInLan) -> None:
         assert {names[addresses[device.name]] for device in withheld} == {"*"}
         assert [names[addresses[name]] for name in ("laptop", "reserved", "tv")] == ["laptop", "gateway", "*"]
         assert names[f"{HOME}110"] == "printer"
+        assert {name for address, name in names.items() if ":" in address} == {"six", "*"}
     server.api.why_no_dns_name = {int(IPv4Address(addresses["TV"])): "it belongs to another"}.get
     names = exported_names(server)
     assert [names[addresses[name]] for name in ("tv", "TV")] == ["tv", "*"]
