@@ -99,6 +99,7 @@ def test_the_shown_form_matches_its_port_and_no_neighbour(seed: int, count: int)
         (b"eth 0/1:10", "eth 0/1:10", "eth 0/1:10"),
         (typed(b"Gi1"), "Gi1", "01:03:47:69:31"),
         (b"00:07", "text:00:07", "00:07"),
+        (b"a*", "61:2a", "a*"),  # a class would take a wildcard
         (b"\0\7", "00:07", "00:07"),
         (b"\0\3Gi1", "00:03:47:69:31", "00:03:47:69:31"),  # type 0 has numbers
         (b"\1\2Gi1", "01:02:47:69:31", "01:02:47:69:31"),
