@@ -72,8 +72,7 @@ class Drained(World):
             self._waiting[client.number] = queue
             client.join(host)
 
-    def transmit(self, client: Client, message: Message, destination: int) -> None:
-        super().transmit(client, message, destination)
+    def _end_long_wait(self, client: Client) -> None:
         is_tired = client.waiting_since is not None and self.now > client.waiting_since + RESIDENTS_PATIENCE_S
         if is_tired and not self._crowd and not client.holds_address:
             self.engine.after(0.0, client.go_off)
@@ -95,6 +94,10 @@ class Drained(World):
 class DrainedLan(Drained, Site):
     """Partners, whose beacons a one-way link stops too, unless the servers have a cable of their own."""
 
+    def transmit(self, client: Client, message: Message, destination: int) -> None:
+        super().transmit(client, message, destination)
+        self._end_long_wait(client)
+
     def _passes_beacon(self, sender: int, receiver: int) -> bool:
         is_cut = not self._lan.has_sync_cable and self.network.is_cut(sender, receiver)
         return not is_cut and super()._passes_beacon(sender, receiver)
@@ -102,6 +105,10 @@ class DrainedLan(Drained, Site):
 
 class DrainedMesh(Drained, MeshLinks):
     """A mesh, whose nodes must serve again within a claim's lifetime and a lease time after the story (I23)."""
+
+    def transmit(self, client: Client, message: Message, destination: int) -> None:
+        super().transmit(client, message, destination)
+        self._end_long_wait(client)
 
     def _await_service(self, advance: Advance) -> bool:
         setup = self.setup

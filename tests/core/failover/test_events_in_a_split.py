@@ -11,6 +11,7 @@ import pytest
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Policy, Probe
+from ddhcp.core.state.blocks import BlockState
 from ddhcp.swarm import Hello, SwarmCodec
 from ddhcp.swarm.constants import CAPABILITIES
 from support.virtual_mesh import MESH, VirtualMesh
@@ -169,7 +170,7 @@ def test_a_dead_nodes_block_stays_closed_while_its_replicas_are_cut_off(verdict,
     if reboots:
         cut_power(mesh, near, off_s=1)
         mesh.live(LONG_S)
-    assert address not in crowd(mesh, near)
+    assert mesh.nodes[near]._components.table.state(POOL.index_of(address)) is BlockState.CLAIMED
     assert mesh.held()[device.number] == address
 
 
