@@ -20,6 +20,7 @@ FAR = 0x0A140000
 RELAY = FAR + 1
 RESERVED = {1: FAR + 11, 2: FAR + 12}  # by port
 PLAIN_PORT = 3
+PORTS = (*RESERVED, PLAIN_PORT, 4)
 LAPTOP = 1
 PRINTER = 2
 SUBNET = Subnet(Network(FAR, 24), ranges=(AddressRange(FAR + 64, FAR + 95),), relays=(Network(RELAY, 32),))
@@ -46,35 +47,46 @@ def is_free(lan):
     return lan.join(PRINTER, **at_port(1)) == RESERVED[1]
 
 
-@pytest.mark.parametrize("at", [0, 1, None])
-@pytest.mark.parametrize("way", ["discover", "reboot"])
-def test_the_next_device_gets_the_address_of_the_port(at, way):
+@pytest.mark.parametrize("at", [0, 1])  # one of the two forwards the request for the laptop's former address
+def test_the_next_device_gets_the_address_of_the_port(at):
     lan, dynamic = plugged_in()
-    if way == "reboot":  # one of the servers forwards this
-        assert lan.kinds(c.REQUEST, LAPTOP, at, o50=dynamic, **at_port(PLAIN_PORT)) == {c.ACK}
-    else:
-        assert lan.join(LAPTOP, at, **at_port(PLAIN_PORT)) not in (0, RESERVED[1])
+    assert lan.join(LAPTOP, at, wish=dynamic, **at_port(PLAIN_PORT)) == dynamic
     assert is_free(lan)
 
 
-def test_a_renewal_that_was_delayed_frees_nothing():
-    lan, dynamic = plugged_in()
-    assert lan.kinds(c.REQUEST, LAPTOP, ciaddr=dynamic, **at_port(PLAIN_PORT)) == {c.ACK}
-    assert not is_free(lan)
-
-
-def test_the_address_stays_with_a_device_that_the_reservation_also_names():
-    lan = WatchedLan(policy=replace(POLICY, reservations=(replace(HOSTS[0], hostnames=(b"laptop",)),)), **SETTINGS)
-    assert lan.join(LAPTOP, o12=b"laptop", **at_port(1)) == RESERVED[1]
-    assert lan.join(LAPTOP, **at_port(PLAIN_PORT)) not in (0, RESERVED[1])
-    assert not is_free(lan)
-
-
-def test_the_address_stays_while_the_partner_has_other_reservations():
+def test_also_if_the_new_address_is_offered_twice():
     lan, _ = plugged_in()
-    lan.reconfigure([1], policy=replace(POLICY, reservations=(*HOSTS, Reservation((mac(9),), address=FAR + 19))))
-    lan.run_for(2)
-    assert lan.join(LAPTOP, 0, **at_port(PLAIN_PORT)) not in (0, RESERVED[1])
+    (offer,) = lan.tell(c.DISCOVER, LAPTOP, 0, **at_port(PLAIN_PORT))
+    assert lan.kinds(c.REQUEST, LAPTOP, 1, o50=RESERVED[1], **at_port(1)) == {c.ACK}
+    lan.release(RESERVED[1])
+    assert lan.join(LAPTOP, 0, **at_port(PLAIN_PORT)) == offer.yiaddr
+    assert is_free(lan)
+
+
+@pytest.mark.parametrize("field", ["o50", "ciaddr"])
+def test_a_late_request_from_the_former_port_frees_nothing(field):
+    lan, dynamic = plugged_in()
+    assert lan.kinds(c.REQUEST, LAPTOP, **{field: dynamic}, **at_port(PLAIN_PORT)) == {c.ACK}
+    assert not is_free(lan)
+
+
+def test_nor_does_one_for_the_address_of_another_port():
+    lan, _ = plugged_in()
+    assert lan.kinds(c.REQUEST, LAPTOP, o50=RESERVED[2], **at_port(2)) == {c.ACK}
+    assert not is_free(lan)
+
+
+def test_a_dynamic_address_is_freed_at_once_for_that_of_a_port():
+    lan = WatchedLan(policy=POLICY, **SETTINGS)
+    dynamic = lan.join(LAPTOP, **at_port(PLAIN_PORT))
+    assert lan.join(LAPTOP, **at_port(1)) == RESERVED[1]
+    assert {node.inspect.record(dynamic).state for node in lan.nodes} == {"released"}
+
+
+def test_a_late_discover_with_rapid_commit_frees_nothing():
+    lan, dynamic = plugged_in(replace(POLICY, rapid_commit=True))
+    at = 1 if lan.nodes[0].inspect.allocator(dynamic) else 0
+    assert lan.kinds(c.DISCOVER, LAPTOP, at, o80=b"", **at_port(PLAIN_PORT)) == {c.ACK}
     assert not is_free(lan)
 
 
@@ -97,18 +109,17 @@ class Switch(WatchedLan):
 
     expects_duplicates = True  # a device gives up its address when it is unplugged, though its lease runs
 
-    def __init__(self, seed):
-        self.devices = [Device(number) for number in range(1, 5)]
+    def __init__(self, seed, servers=2):
+        self.devices = [Device(number) for number in (LAPTOP, PRINTER)]
         self.queue = []
-        self.longest_delay_s = 0.0
-        super().__init__(seed=seed, policy=POLICY, **SETTINGS)
+        super().__init__(servers, seed=seed, policy=POLICY, **SETTINGS)
         self.plot = random.Random(seed)
 
     def post(self, device, kind, **fields):
         device.xid = next(self._xids)
         data = say(kind, mac(device.number), xid=device.xid, **at_port(device.port), **fields).encode()
-        for server in range(2):
-            delay_s = self.plot.choice((0.001, 0.001, self.plot.uniform(0, self.longest_delay_s)))
+        for server in self.plot.choice((self.running(), self.running(), self.running()[:1], self.running()[-1:])):
+            delay_s = self.plot.choice((0.001, 0.001, self.plot.uniform(0, TRANSIT_S)))
             heapq.heappush(self.queue, (self.now + delay_s, device.xid, server, data))
 
     def ask(self, device):
@@ -138,36 +149,48 @@ class Switch(WatchedLan):
     def pass_time(self, seconds):
         until = self.now + seconds
         while self.now < until:
-            self.run_until(min(until, self.now + 0.25, max(self.now, self.queue[0][0]) if self.queue else until))
+            self.run_until(min(until, self.now + 1, max(self.now, self.queue[0][0]) if self.queue else until))
             while self.queue and self.queue[0][0] <= self.now:
                 _, _, server, data = heapq.heappop(self.queue)
                 self.feed(server, e.DhcpReceived("client0", data, RELAY, FIRST_SERVER + server))
 
     def replug(self, device):
-        taken = {other.port for other in self.devices}
-        device.port = self.plot.choice([port for port in range(1, 7) if port not in taken or port == device.port])
-        device.address = 0
+        taken = {other.port for other in self.devices if other is not device}
+        device.port = self.plot.choice([port for port in PORTS if port not in taken])
+        device.address = device.xid = 0
+        self.pass_time(1)
         self.ask(device)
 
-    def play(self, steps):
-        self.longest_delay_s, self.loss, self.jitter_s = TRANSIT_S, 0.1, 0.5
-        for _ in range(steps):
+    def play(self):
+        """Run half a minute of disorder, and let the servers settle."""
+        self.loss, self.jitter_s = 0.1, 0.5
+        for _ in range(12):
             device = self.plot.choice(self.devices)
             draw = self.plot.random()
             if draw < 0.03:
-                self.restart(self.plot.randrange(2))
-            elif draw < 0.13:
-                self.partition(draw < 0.06, splits_lan=False)
-            elif draw < 0.7 or not device.port:
+                self.restart(self.plot.choice(self.running()))
+            elif draw < 0.08:
+                self.partition(splits_lan=False)
+            elif draw < 0.8 or not device.port:
                 self.replug(device)
             else:
                 self.ask(device)
-            self.pass_time(self.plot.uniform(0.2, 5))
+            self.pass_time(self.plot.uniform(0.2, 3))
+        self.loss = self.jitter_s = 0
+        self.partition(is_cut=False)
+        self.pass_time(60)
+
+    def unprotected(self):
+        """Return the addresses that a device uses, although a server would give them to a second one."""
+        used = [device.address for device in self.devices if device.address]
+        records = [(address, node.inspect.record(address)) for address in used for node in self.nodes]
+        return {address for address, record in records if record is None or record.state not in ("leased", "kept")}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", repeated_after(2, range(40)))
-def test_devices_that_are_replugged_at_random_never_share_an_address(seed):
+@pytest.mark.parametrize("seed", repeated_after(2, range(16)))
+def test_devices_that_are_replugged_at_random_keep_the_addresses_that_they_use(seed):
     switch = Switch(seed)
-    switch.play(150)
-    assert switch.logged("lease-released")
+    for _ in range(10):
+        switch.play()
+        assert not switch.unprotected()

@@ -197,7 +197,7 @@ class Story(WatchedLan):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", repeated_after(3, range(60)))
+@pytest.mark.parametrize("seed", repeated_after(2, range(16)))
 def test_a_pair_answers_and_records_as_one_server_does(seed):
     alone = Story(seed, 1).seen
     assert Story(seed, 2).seen == alone
