@@ -39,13 +39,16 @@ def options_of(data: bytes, at: int) -> dict[int, bytes]:
 
 
 class MulticastLink:
-    """Sends ``outgoing`` messages to all servers on a link, and receives replies into ``incoming``."""
+    """Sends ``outgoing`` messages to all servers on a link, and receives replies into ``incoming``.
 
-    def __init__(self, interface: str, count: int) -> None:
+    ``relay``: the address from which to send as a relay agent.
+    """
+
+    def __init__(self, interface: str, count: int, relay: str = "") -> None:
         self._socket = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
         enlarge_buffers(self._socket)
         self._socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
-        self._socket.bind(("::", CLIENT_PORT))
+        self._socket.bind((relay, SERVER_PORT) if relay else ("::", CLIENT_PORT))
         self._servers = (ALL_SERVERS, SERVER_PORT, 0, socket.if_nametoindex(interface))
         self.outgoing = [b""] * count
         self.incoming: list[bytes] = []
@@ -53,6 +56,10 @@ class MulticastLink:
     def close(self) -> None:
         """Close the socket."""
         self._socket.close()
+
+    def fileno(self) -> int:
+        """Return the socket's file descriptor."""
+        return self._socket.fileno()
 
     def send(self, numbers: Sequence[int]) -> None:
         """Send the prepared messages of the clients with these numbers."""

@@ -4,10 +4,11 @@ import json
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
+from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 
 from bench import kea, postgres
-from bench.network import GIADDR, LONG_LINE, PREFIX6, RELAYED, server_address
+from bench.network import GIADDR, LONG_LINE, PREFIX6, RELAYED, RELAYED6, server_address
 from bench.scenarios import CEILING, DDHCP, DNSMASQ, ISC, KEA, KEA_SYNCED, NO_HISTORY, PURE, UNPROBED, Scenario
 from bench.servers import ADDRESS, INTERFACE, LEASE_TIME_S, compiled_environment, daemon_command, program
 from ddhcp.setup.policy_questions import USUAL_HISTORY
@@ -20,7 +21,6 @@ _RELAYED_POOL = ("10.78.1.0", "10.78.250.255")
 _QUICK_START = {"heartbeat-delay": 500}  # with the default, a Kea pair serves only after 40 s
 _KEA_QUEUE = 256  # packets; the default of 64 would drop a part of the burst
 _POSTGRESQL_THREADS = 8  # as Kea's manual recommends
-_POOL6 = (PREFIX6[0x10000], PREFIX6[0x1FFFF])
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +48,14 @@ def host(number: int) -> tuple[str, str]:
     return f"host{number}", str(ADDRESS.network[256 + number])
 
 
+def _clients_subnet(scenario: Scenario) -> tuple[IPv4Network | IPv6Network, tuple[str, str]]:
+    """Return the clients' network, and the ends of its pool. Its first address is the router's."""
+    if scenario.is_ipv6:
+        network = RELAYED6 if scenario.is_relayed else PREFIX6
+        return network, (str(network[0x10000]), str(network[0x1FFFF]))
+    return (RELAYED, _RELAYED_POOL) if scenario.is_relayed else (ADDRESS.network, _POOL)
+
+
 def _ddhcp_settings(place: Place) -> list[str]:
     scenario = place.scenario
     lines = [f"dhcp.lease-time = {LEASE_TIME_S}", f'store.history = "{place.history}"']
@@ -61,12 +69,15 @@ def _ddhcp_settings(place: Place) -> list[str]:
             name, address = host(number)
             mac = f"02:ee:00:00:{number >> 8:02x}:{number & 255:02x}"
             lines += ["[[reservation]]", f'mac = "{mac}"', f'address = "{address}"', f'hostname = "{name}"']
-    if scenario.is_relayed:
+    if scenario.is_relayed and not scenario.is_ipv6:
         lines += ["[[subnet]]", f'network = "{ADDRESS.network}"', "reservations-only = true"]
         lines += ["[[subnet]]", f'network = "{RELAYED}"', f'relays = "{GIADDR}"', f'routers = "{GIADDR}"']
     if scenario.is_ipv6:
         lines += ["limits.identities-per-mac = 0", "limits.discover-per-second = 0"]  # one interface sends for all
-        lines += ["[[subnet]]", f'network = "{PREFIX6}"', f'ranges = "{_POOL6[0]}-{_POOL6[1]}"']
+        network, pool = _clients_subnet(scenario)
+        lines += ["[[subnet]]", f'network = "{network}"', f'ranges = "{pool[0]}-{pool[1]}"']
+        if scenario.is_relayed:
+            lines.append(f'relays = "{network[1]}"')
     return lines
 
 
@@ -94,13 +105,13 @@ def _unprobed(place: Place) -> Start:
 
 
 def _kea_subnet(scenario: Scenario) -> dict[str, object]:
-    if scenario.is_ipv6:
-        return {"subnet": str(PREFIX6), "interface": INTERFACE, "pools": [{"pool": f"{_POOL6[0]} - {_POOL6[1]}"}]}
-    network, pool, router = (
-        (RELAYED, _RELAYED_POOL, GIADDR) if scenario.is_relayed else (ADDRESS.network, _POOL, ADDRESS.ip)
-    )
-    routers = {"name": "routers", "data": str(router)}
-    return {"subnet": str(network), "pools": [{"pool": " - ".join(pool)}], "option-data": [routers]}
+    network, pool = _clients_subnet(scenario)
+    subnet: dict[str, object] = {"subnet": str(network), "pools": [{"pool": " - ".join(pool)}]}
+    if not scenario.is_ipv6:
+        subnet["option-data"] = [{"name": "routers", "data": str(network[1])}]
+    elif not scenario.is_relayed:
+        subnet["interface"] = INTERFACE
+    return subnet
 
 
 def _kea(place: Place, changes: Mapping[str, object] = {}) -> Start:
@@ -131,16 +142,28 @@ def _kea_synced(place: Place) -> Start:
     return Start(postgres.with_database(place.home, start.command), start.environment)
 
 
+def _isc_subnets(scenario: Scenario) -> str:
+    """Return the clients' subnet. ISC dhcpd listens only on an interface whose own subnet is declared too."""
+    network, pool = _clients_subnet(scenario)
+    if scenario.is_ipv6:
+        own = f"subnet6 {PREFIX6} {{}}\n"
+        served = f"subnet6 {network} {{ range6 {' '.join(pool)}; }}\n"
+    else:
+        own = f"subnet {ADDRESS.network[0]} netmask {ADDRESS.netmask} {{}}\n"
+        terms = f"range {' '.join(pool)}; option routers {network[1]};"
+        served = f"subnet {network[0]} netmask {network.netmask} {{ {terms} }}\n"
+    return own + served if scenario.is_relayed else served
+
+
 def _isc(place: Place) -> Start:
     home = place.home
     (home / "leases").touch()
     (home / "dhcpd.conf").write_text(
         f"authoritative;\nping-check off;\ndefault-lease-time {LEASE_TIME_S};\nmax-lease-time {LEASE_TIME_S};\n"
-        "dhcp-cache-threshold 0;\n"
-        f"subnet {ADDRESS.network.network_address} netmask {ADDRESS.netmask} {{\n"
-        f"  range {' '.join(_POOL)};\n  option routers {ADDRESS.ip};\n}}\n"
+        f"dhcp-cache-threshold 0;\n{_isc_subnets(place.scenario)}"
     )
-    command = [program("dhcpd") or "dhcpd", "-4", "-f", "-q", "-cf", str(home / "dhcpd.conf")]
+    family = "-6" if place.scenario.is_ipv6 else "-4"
+    command = [program("dhcpd") or "dhcpd", family, "-f", "-q", "-cf", str(home / "dhcpd.conf")]
     return Start([*command, "-lf", str(home / "leases"), "-pf", str(home / "dhcpd.pid"), INTERFACE])
 
 
@@ -152,7 +175,9 @@ def _dnsmasq(place: Place) -> Start:
         (home / "hosts").write_text("".join(f"{x[1]} {x[0]}.{DOMAIN}\n" for x in map(host, range(NAMES))))
         return Start([*command, f"--port={DNS_PORT}", "--no-resolv", "--no-hosts", f"--addn-hosts={home / 'hosts'}"])
     command += ["--port=0", "--no-ping", "--dhcp-authoritative", "--quiet-dhcp", "--dhcp-lease-max=100000"]
-    command += [f"--dhcp-range={','.join(_POOL)},{ADDRESS.netmask},{LEASE_TIME_S}"]
+    network, pool = _clients_subnet(place.scenario)
+    size = network.prefixlen if place.scenario.is_ipv6 else network.netmask
+    command += [f"--dhcp-range={','.join(pool)},{size},{LEASE_TIME_S}"]
     return Start([*command, f"--dhcp-leasefile={home / 'leases'}"])
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from bench import rounds
+from bench import rounds, rush_figures
 from bench.machine import build_name, describe
 from bench.network import ROOT
 from bench.rounds import Results, comparable, undisturbed
@@ -25,13 +25,12 @@ from bench.scenarios import (
     SINGLE,
     Scenario,
 )
-from bench.sections import FURTHER_RESULTS, MARK, paragraph, replace_section, table
+from bench.sections import FURTHER_RESULTS, MARK, NOT_MEASURED, paragraph, replace_section, table
 from bench.statistics import Spread, ratios, spread
 
 PAGES = (ROOT / "docs/explanation/performance.md", FURTHER_RESULTS, ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 UNDECIDED = "rounds disagree"
-NOT_MEASURED = "not measured"
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
 _FULL = [each for each in _DHCP if not each.is_brief]
 _WRITTEN = [each for each in _DHCP if each.writes_renewals]
@@ -39,9 +38,9 @@ _UNWRITTEN = [each for each in _DHCP if not each.writes_renewals]
 _ERRORS = {"failed": "failed", "naks": "refused", "duplicates": "duplicate addresses"}
 
 
-def fill(text: str, results: Results) -> str:
+def fill(text: str, results: Results, sections: Sections) -> str:
     """Insert benchmark results into a page. Raises ValueError if an end marker is missing."""
-    for name, make in SECTIONS.items():
+    for name, make in sections.items():
         if MARK.format(name) in text:
             text = replace_section(text, name, make(results))
     return text
@@ -116,19 +115,14 @@ def _written_renewals(results: Results) -> str:
     return f"{_comparisons(results, _WRITTEN, 'renew')}\n\nUntil the copies are due, ddhcp's pair answers {peak} /s."
 
 
-def _bursts(results: Results) -> str:
-    def row(each: Scenario) -> list[str]:
-        # Kea's burst is timed in only one round, and varies a hundredfold between benchmarks.
-        slowest_ms = _median(results, f"{each.name} {DDHCP}", "burst", "slowest_ms")
-        return [each.title, slowest_ms, " / ".join(_both(results, each, "ramp", "per_s"))]
-
-    heads = ["", "ddhcp's slowest of 200 at once, ms", "ramp-up: new clients /s, ddhcp / Kea"]
-    return table(heads, map(row, _FULL))
+def _ramps(results: Results) -> str:
+    rows = ([each.title, *_both(results, each, "ramp", "per_s")] for each in _FULL)
+    return table(["new clients in the ramp-up", "ddhcp /s", "Kea /s"], rows)
 
 
 def _first_clients(results: Results) -> str:
     def row(each: Scenario) -> list[str]:
-        return [each.title, *_both(results, each, "first", "slowest_ms")]
+        return [each.title, *_both(results, each, "first", "p50_ms")]
 
     return table(["the first client after a start", "ddhcp, ms", "Kea, ms"], map(row, (RELAYED, IPV6)))
 
@@ -192,28 +186,22 @@ def _variants(results: Results) -> str:
         new, renewals = (
             [figure(phase, "per_s"), _range(_ratio(results, SINGLE, phase, program))] for phase in ("acquire", "renew")
         )
-        return [
-            PROGRAM_TITLES[program],
-            *new,
-            figure("acquire", "server_cpu_us"),
-            *renewals,
-            figure("burst", "slowest_ms"),
-        ]
+        return [PROGRAM_TITLES[program], *new, figure("acquire", "server_cpu_us"), *renewals]
 
     heads = ["new clients /s", "ratio to Kea", "CPU µs each", "written renewals /s", "ratio to Kea"]
-    single = table(["one server", *heads, "slowest of a burst, ms"], map(row, (DDHCP, *SINGLE.variants)))
+    single = table(["one server", *heads], map(row, (DDHCP, *SINGLE.variants)))
     rate = _median(results, f"{PAIR.name} {PURE}", "acquire", "per_s")
     ratio = _range(_ratio(results, PAIR, "acquire", PURE))
     return f"{single}\n\nA pair in pure Python serves {rate} new clients a second; the ratio to Kea's pair is {ratio}."
 
 
 def _others(results: Results) -> str:
-    figures = (("acquire", "per_s"), ("renew", "per_s"), ("burst", "slowest_ms"))
+    figures = (("acquire", "per_s"), ("renew", "per_s"))
     rows = (
         [PROGRAM_TITLES[program], *(_median(results, f"{SINGLE.name} {program}", *path) for path in figures)]
         for program in SINGLE.others
     )
-    return table(["one server, one run", "new clients /s", "written renewals /s", "slowest of a burst, ms"], rows)
+    return table(["one server, one run", "new clients /s", "written renewals /s"], rows)
 
 
 def _management(results: Results) -> str:
@@ -319,12 +307,14 @@ def _headlines(results: Results) -> str:
     return f"{paragraph(single)}\n\n{paragraph(pair)}"
 
 
-SECTIONS: Mapping[str, Callable[[Results], str]] = {
+type Sections = Mapping[str, Callable[[Results], str]]
+_OF_RUSH: Sections = {"rush": rush_figures.section, "rush headline": rush_figures.headline}
+_OF_OTHER_ROWS: Sections = {
     "machine": _machine,
     "new clients": lambda results: _comparisons(results, _FULL, "acquire"),
     "written renewals": _written_renewals,
     "renewals": lambda results: _comparisons(results, _UNWRITTEN, "renew"),
-    "bursts": _bursts,
+    "ramps": _ramps,
     "first clients": _first_clients,
     "variants": _variants,
     "others": _others,
@@ -335,13 +325,16 @@ SECTIONS: Mapping[str, Callable[[Results], str]] = {
     "details": _details,
     "headlines": _headlines,
 }
+SECTIONS: Sections = {**_OF_RUSH, **_OF_OTHER_ROWS}
+# Each part is written whole or not at all, and names its own build and machine.
+_PARTS = (([rounds.RUSH], _OF_RUSH), ([name for name in rounds.NAMES if name != rounds.RUSH], _OF_OTHER_ROWS))
 
 
-def objections(results: Results) -> list[str]:
-    """Return the reasons why no page may be written from these results."""
+def objections(results: Results, names: Sequence[str]) -> list[str]:
+    """Return the reasons why the figures of some rows may not be written from these results."""
     if results.get("is_tiny", True):
         return ["the results are not those of a full `make bench`"]
-    return rounds.shortcomings(results, rounds.rows())
+    return rounds.shortcomings(results, rounds.rows(names))
 
 
 def main(path: Path = RESULTS, pages: Sequence[Path] = PAGES) -> int:
@@ -351,15 +344,18 @@ def main(path: Path = RESULTS, pages: Sequence[Path] = PAGES) -> int:
     except FileNotFoundError:
         print(f"{path} does not exist: run `make bench` first", file=sys.stderr)
         return 2
-    if reasons := objections(results):
-        cure = "no page is written; on an idle machine, run `make bench BENCH_ARGS=--resume`"
-        print(cure, *reasons, sep="\n  ", file=sys.stderr)
-        return 1
-    for page in pages:
-        page.write_text(fill(page.read_text(), results))
-    if NOT_MEASURED in report(results):
+    status = 0
+    for names, sections in _PARTS:
+        if reasons := objections(results, names):
+            cure = "some figures are not written; on an idle machine, run `make bench BENCH_ARGS=--resume`"
+            print(cure, *reasons, sep="\n  ", file=sys.stderr)
+            status = 1
+            continue
+        for page in pages:
+            page.write_text(fill(page.read_text(), results, sections))
+    if not status and NOT_MEASURED in report(results):
         print(f'some figures are "{NOT_MEASURED}"; add them with: python -m bench --only ROW', file=sys.stderr)
-    return 0
+    return status
 
 
 if __name__ == "__main__":

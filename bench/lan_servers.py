@@ -10,8 +10,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from bench.configurations import STARTS, Place
-from bench.loadgen import process_cpu_s, resident_mb
-from bench.network import ROOT, add_host, add_ipv6, inside, lan, long_line
+from bench.loadgen import process_cpu_s, resident_mb, with_children
+from bench.network import ROOT, add_host, add_ipv6, add_relay6, inside, lan, long_line
 from bench.scenarios import Scenario
 from bench.servers import source_environment
 from ddhcp.ctl.connection import CtlError
@@ -64,6 +64,10 @@ class Servers:
             if time.monotonic() > give_up_at:
                 raise TimeoutError(f"waited {PATIENCE_S:g} s for {what}")
 
+    def pids(self, number: int) -> list[int]:
+        """Return the processes of a running server."""
+        return with_children(self._running[number][0].pid)
+
     def cpu_s(self) -> float:
         """Return the CPU time of all servers so far."""
         return sum(process_cpu_s(process.pid) or 0.0 for process, _ in self._running.values())
@@ -86,17 +90,20 @@ class Servers:
 
 
 @contextmanager
-def running(scenario: Scenario, program: str, more_settings: str = "") -> Iterator[Servers]:
-    """Create the scenario's network and run its servers until the context exits."""
+def running(scenario: Scenario, program: str, more_settings: str = "", parent: str | None = None) -> Iterator[Servers]:
+    """Create the scenario's network and run its servers until the context exits. ``parent``: in place of TMPDIR."""
     with ExitStack() as stack:
         stack.enter_context(lan(scenario.servers))
         if scenario.is_routed:
             stack.enter_context(long_line())
         if scenario.is_ipv6:
             add_ipv6(scenario.servers)
+        if scenario.is_ipv6 and scenario.is_relayed:
+            add_relay6(scenario.servers)
         if scenario.is_dns:
             add_host()
-        path = stack.enter_context(tempfile.TemporaryDirectory(prefix="ddhcp-bench-", ignore_cleanup_errors=True))
+        directory = tempfile.TemporaryDirectory(prefix="ddhcp-bench-", dir=parent, ignore_cleanup_errors=True)
+        path = stack.enter_context(directory)
         servers = Servers(scenario, program, Path(path), more_settings)
         for number in range(scenario.servers):
             stack.callback(servers.kill, number)

@@ -16,8 +16,8 @@ from pathlib import Path
 
 from bench.clients import Clients
 from bench.closed_loop import ClosedLoop
+from bench.combined_link import CombinedLink
 from bench.frames import ClientFrames
-from bench.mesh import CombinedLink
 from bench.mesh_tap import MeshTap
 from bench.servers import ADDRESS
 from bench.swarm import Swarm

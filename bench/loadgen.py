@@ -2,13 +2,12 @@
 
 Each client has its own MAC address. Frames bypass the IP stack through a packet socket.
 
-Without --avalanche there are three phases: "unloaded" acquires leases one at a time, "acquire" keeps a fixed number of
-exchanges in flight, and "renew" renews those leases several times.
+There are three phases: "unloaded" acquires leases one at a time, "acquire" keeps a fixed number of exchanges in flight,
+and "renew" renews those leases several times.
 """
 
 import argparse
 import json
-import random
 import sys
 import time
 from collections.abc import Callable
@@ -16,7 +15,6 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from bench.avalanche import OpenLoop
 from bench.clients import Clients
 from bench.closed_loop import ClosedLoop
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
@@ -94,9 +92,6 @@ def main() -> int:
     parser.add_argument("--unloaded", type=int, default=200, metavar="N", help="clients for the latency phase")
     parser.add_argument("--broadcast", action="store_true", help="set the broadcast flag")
     parser.add_argument("--wait", type=float, metavar="SECONDS", help="only wait until a server offers")
-    parser.add_argument("--avalanche", type=float, metavar="SECONDS", help="start all clients within this time")
-    parser.add_argument("--patience", type=float, default=90.0, metavar="SECONDS", help="timeout for --avalanche")
-    parser.add_argument("--seed", type=int, default=1, help="random seed for --avalanche")
     parser.add_argument("--server-pid", type=int, metavar="PID", help="report this process's CPU time")
     options = parser.parse_args()
     frames = ClientFrames(options.clients + options.unloaded + 1, options.broadcast)
@@ -104,11 +99,6 @@ def main() -> int:
     clients = Clients(link, frames)
     if options.wait is not None:
         return 0 if clients.probe(frames.count - 1, options.wait) else 1
-    if options.avalanche is not None:
-        loop = OpenLoop(clients, random.Random(options.seed))
-        outcome = loop.run(range(options.clients), options.avalanche, options.patience)
-        print(json.dumps({"avalanche": {**outcome.summary(), "duplicates": clients.duplicates()}}))
-        return 0
     plan = Plan(options.clients, options.window, options.rounds, options.unloaded)
     pid = options.server_pid
     print(json.dumps(measure(clients, plan, lambda: None if pid is None else process_cpu_s(pid))))

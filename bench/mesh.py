@@ -1,66 +1,22 @@
-"""Measure latency, CPU time and peer traffic for a burst of clients across a mesh, and print them as JSON."""
+"""Measure CPU time and peer traffic for a burst of clients across a mesh, and print them as JSON."""
 
 import argparse
 import json
-import random
-import select
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from contextlib import ExitStack, closing
 from pathlib import Path
 
-from bench.avalanche import OpenLoop
-from bench.clients import Clients
-from bench.frames import ClientFrames
-from bench.packet_socket import BatchLink
+from bench.device_links import Link4, run_until
+from bench.device_messages import Dhcp4
+from bench.devices import RFC_2131, Device, Devices
 from bench.servers import TENTATIVE_S
 from bench.swarm import Swarm, quick_options
-from ddhcp.testbed import kernel
+from ddhcp.testbed import kernel, layout
 
 PATIENCE_S = 60.0
 BLOCK_BITS, SPARES = 5, 20
-
-
-class CombinedLink:
-    """Combines the client links of all nodes into one transport. Client n uses link n modulo the number of links."""
-
-    def __init__(self, links: Sequence[BatchLink]) -> None:
-        self._links = links
-        self._current = links[0]
-        self._poll = select.poll()
-        self._by_descriptor = {link.fileno(): link for link in links}
-        for descriptor in self._by_descriptor:
-            self._poll.register(descriptor, select.POLLIN)
-
-    @property
-    def incoming(self) -> bytearray:
-        """The receive buffer."""
-        return self._current.incoming
-
-    @property
-    def starts(self) -> Sequence[int]:
-        """The offset of each frame in the receive buffer."""
-        return self._current.starts
-
-    def send(self, numbers: Sequence[int]) -> None:
-        """Send each client's frame on the link to its node."""
-        of_realm: dict[int, list[int]] = {}
-        for number in numbers:
-            of_realm.setdefault(number % len(self._links), []).append(number)
-        for realm, some in of_realm.items():
-            self._links[realm].send(some)
-
-    def receive(self, wait_s: float) -> int:
-        """Receive from the first readable link, waiting up to ``wait_s``; return the number of frames."""
-        for descriptor, _ in self._poll.poll(wait_s * 1000):
-            self._current = self._by_descriptor[descriptor]
-            return self._current.receive(0)
-        return 0
-
-    def length(self, index: int) -> int:
-        """Return the length of a received frame in bytes."""
-        return self._current.length(index)
 
 
 def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
@@ -68,19 +24,28 @@ def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
     with (
         tempfile.TemporaryDirectory(prefix="ddhcp-mesh-") as name,
         Swarm(nodes, Path(name), quick_options(BLOCK_BITS, SPARES)) as swarm,
+        ExitStack() as stack,
     ):
         swarm.start_all(SPARES)
-        frames = ClientFrames(clients)
-        arriving = Clients(CombinedLink(swarm.links(frames)), frames)
+        links = [stack.enter_context(closing(Link4(layout.realm_uplink(realm)))) for realm in range(nodes)]
+
+        def send(device: Device, payload: bytes, is_renewal: bool) -> None:
+            links[device.number % nodes].send(device, payload, is_renewal)
+
+        devices = Devices(Dhcp4(), send)
         cpu_s, (packets, sent) = swarm.cpu_s(), swarm.sent()
-        outcome = OpenLoop(arriving, random.Random(1)).run(range(clients), within_s, PATIENCE_S)
-        time.sleep(max(0.0, within_s + TENTATIVE_S + 2 - outcome.seconds))  # include late block claims
+        began = time.monotonic()
+        devices.switch_on(devices.add(clients, [RFC_2131]), began, within_s)
+        run_until(devices, links, began + PATIENCE_S, lambda: not devices.waiting)
+        time.sleep(max(0.0, began + within_s + TENTATIVE_S + 2 - time.monotonic()))  # include late block claims
         after_cpu_s, (after_packets, after_sent) = swarm.cpu_s(), swarm.sent()
-        summary = outcome.summary()
         return {
             "nodes": nodes,
-            **summary,
-            "duplicates": arriving.duplicates(),
+            "clients": clients,
+            "bound": clients - len(devices.waiting),
+            "retries": devices.counts["repeats"],
+            "naks": devices.counts["refusals"],
+            "duplicates": devices.counts["duplicates"],
             "cpu_s": round(after_cpu_s - cpu_s, 3),
             "packets": after_packets - packets,
             "bytes": after_sent - sent,

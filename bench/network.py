@@ -20,6 +20,8 @@ RELAYED = IPv4Network("10.78.0.0/16")  # the clients' subnet behind the relay ag
 GIADDR = RELAYED[1]
 HOSTS = IPv4Network("10.77.254.0/24")  # further addresses of the clients' interface
 PREFIX6 = IPv6Network("2001:db8:77::/64")
+NEXT_HOP6 = PREFIX6[0xFFFD]  # the relay agent of DHCPv6
+RELAYED6 = IPv6Network("2001:db8:78::/64")
 LONG_LINE = IPv4Network("10.76.0.0/24")  # between the servers of a routed pair
 ROUND_TRIP_S = 0.020  # of that line
 ROOT = Path(__file__).resolve().parents[1]
@@ -81,6 +83,13 @@ def add_ipv6(count: int) -> None:
     for realm in range(count):
         _ip([f"address add {PREFIX6[realm + 1]}/{PREFIX6.prefixlen} dev {INTERFACE} nodad"], realm)
     _ip([f"address add fe80::dd/64 dev {LAN_END} nodad"])
+
+
+def add_relay6(count: int) -> None:
+    """Give the clients' interface the address ``NEXT_HOP6``, and route ``RELAYED6`` through it."""
+    _ip([f"address add {NEXT_HOP6}/{PREFIX6.prefixlen} dev {LAN_END} nodad"])
+    for realm in range(count):
+        _ip([f"route add {RELAYED6} via {NEXT_HOP6} dev {INTERFACE}"], realm)
 
 
 def add_host() -> None:

@@ -18,7 +18,9 @@ ALONE = {
     "roam": ("--clients", "20", "--rounds", "2"),
     "mesh": ("--nodes", "2", "--clients", "20", "--within", "1"),
 }
-NAMES = (*SCENARIOS, *ALONE)
+RUSH = "rush"  # its one job compares all programs, side by side
+NAMES = (RUSH, *SCENARIOS, *ALONE)
+_TINY_RUSH = ("--devices", "100")
 _TINY = ("--clients", "300", "--seconds", "0.3")
 
 # "machine"; "is_tiny"; "runs": by a job's key, its result in each round, with its "other_load", or None if it failed.
@@ -41,7 +43,7 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The jobs that run back to back in each round. A row with one job compares nothing, and needs one round."""
+    """The jobs that run back to back in each round. A row that compares nothing needs one round."""
 
     name: str
     jobs: tuple[Job, ...]
@@ -49,7 +51,7 @@ class Row:
     @property
     def needed(self) -> int:
         """The number of rounds without which no page is written."""
-        return MIN_ROUNDS if len(self.jobs) > 1 else 1
+        return MIN_ROUNDS if len(self.jobs) > 1 or self.name == RUSH else 1
 
     def tried(self, results: Results) -> int:
         """Return how many rounds were begun."""
@@ -75,6 +77,7 @@ def rows(names: Sequence[str] = NAMES, *, is_tiny: bool = False) -> list[Row]:
 
     scenarios = [SCENARIOS[name] for name in names if name in SCENARIOS]
     return [
+        *(Row(x, (Job(x, "bench.rushes", _TINY_RUSH if is_tiny else ()),)) for x in names if x == RUSH),
         *(row(each.name, DDHCP, each.rival, *each.variants) for each in scenarios),
         *(Row(x, (Job(x, f"bench.{x}", ALONE[x] if is_tiny else ()),)) for x in names if x in ALONE),
         *(row(each.name, program) for each in scenarios for program in each.others),

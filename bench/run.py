@@ -19,7 +19,7 @@ from bench.network import ROOT
 from bench.rounds import MAX_OTHER_LOAD, MIN_ROUNDS, NAMES, Job, Results, Row, rows, shortcomings
 from bench.servers import compiled_environment, package
 
-JOB_LIMIT_S = 240.0
+JOB_LIMIT_S = 360.0
 MAX_FAILURES = 3  # of one row, which then is not tried again
 
 
@@ -99,7 +99,7 @@ def _outcome(result: Any) -> str:
 def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     add = parser.add_argument
-    add("--minutes", type=float, default=22, metavar="N", help="begin no round that would end later (%(default)s)")
+    add("--minutes", type=float, default=32, metavar="N", help="begin no round that would end later (%(default)s)")
     add("--runs", type=int, default=5, metavar="N", help="the most rounds of each comparison (%(default)s)")
     add("--only", action="append", choices=NAMES, metavar="ROW",
         help="measure this row (%(choices)s) anew and keep the others' results; repeatable")  # fmt: skip

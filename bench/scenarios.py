@@ -63,3 +63,36 @@ SCENARIOS = {
         DNS,
     )
 }
+
+
+@dataclass(frozen=True, slots=True)
+class Rush:
+    """Many ``devices`` that start at once, at servers that each have a ``share`` of a core.
+
+    ``is_returning``: the devices have leases. ``is_on_disk``: the servers' stores are not in memory.
+    """
+
+    program: str
+    servers: int = 1
+    is_relayed: bool = False
+    is_returning: bool = False
+    is_ipv6: bool = False
+    is_on_disk: bool = False
+    devices: int = 5000
+    share: float = 0.125  # about a small board
+    limit_s: float = 120.0
+
+
+# The longest come first, so that the others can run beside them.
+RUSHES = {
+    "dnsmasq": Rush(DNSMASQ),
+    "kea-pair": Rush(KEA, 2),
+    "pure-returning": Rush(PURE, is_returning=True),
+    "isc-dhcpd": Rush(ISC),
+    "pure": Rush(PURE),
+    "pure-relayed-pair": Rush(PURE, 2, is_relayed=True),
+    "pure-pair": Rush(PURE, 2),
+    "ddhcp-pair": Rush(DDHCP, 2),
+    "ddhcp": Rush(DDHCP),
+    "kea": Rush(KEA),
+}

@@ -6,6 +6,7 @@ from pathlib import Path
 
 FURTHER_RESULTS = Path(__file__).with_name("RESULTS.md")
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
+NOT_MEASURED = "not measured"
 _WIDTH = 120
 
 

@@ -1,8 +1,7 @@
-"""Measure one program in one scenario, and print JSON: a burst, new clients and renewals, or DNS answers."""
+"""Measure one program in one scenario, and print JSON: new clients and renewals, or DNS answers."""
 
 import argparse
 import json
-import random
 import sys
 import time
 from collections.abc import Iterator
@@ -10,22 +9,20 @@ from contextlib import ExitStack, closing, contextmanager
 from typing import Any
 
 from bench import dns_load
-from bench.avalanche import OpenLoop
 from bench.clients import Clients, Crowd
 from bench.clients6 import Clients6, MulticastLink
 from bench.closed_loop import ClosedLoop
 from bench.deferred_work import with_deferred_work
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
-from bench.lan_servers import PATIENCE_S, Servers, running
+from bench.lan_servers import Servers, running
 from bench.loadgen import CLIENT_PORT
 from bench.network import LAN_END
 from bench.packet_socket import BatchLink
 from bench.relay import RelayLink
-from bench.scenarios import DDHCP, DNSMASQ, KEA, KEA_SYNCED, PROGRAM_TITLES, SCENARIOS, Scenario
-from bench.statistics import quantile_ms
+from bench.scenarios import DDHCP, DNSMASQ, PROGRAM_TITLES, SCENARIOS, Scenario
 from ddhcp.testbed import kernel
 
-BURST = 200
+BURST = 200  # clients at once, which are not timed; they let ddhcp begin to probe and claim ahead
 CLIENTS = 48_000
 PHASE_S = 1.5
 WINDOW = 64
@@ -63,20 +60,14 @@ def _started(scenario: Scenario, program: str, count: int, more_settings: str = 
         yield servers, clients
 
 
-def _at_once(clients: Crowd, arriving: range) -> dict[str, float | int | None]:
-    """Start these clients at the same instant, and wait until all are bound."""
-    outcome = OpenLoop(clients, random.Random(1)).run(arriving, 0.0, PATIENCE_S)
-    return {**outcome.summary(), "slowest_ms": quantile_ms(outcome.bound_ns, 1.0)}
-
-
 def measure(
     scenario: Scenario, program: str, count: int = CLIENTS, phase_s: float = PHASE_S, *, is_repeat: bool = False
 ) -> dict[str, Any]:
-    """Measure a burst at idle servers, then up to ``count`` new clients in two phases, and their first renewals.
+    """Measure up to ``count`` new clients in two phases, and their first renewals.
 
     "ramp" is the first phase, in which ddhcp builds up its stock of probed addresses. "acquire" follows at once.
     For a pair's written renewals, "renew" includes the copies to the partner, and "renew_peak" ends at the last ACK.
-    ``is_repeat``: leave out the first client and Kea's burst, which take seconds and change no later phase.
+    ``is_repeat``: leave out the first client, which takes seconds and changes no later phase.
     """
     if scenario.is_dns:
         with running(scenario, program) as servers:
@@ -87,15 +78,14 @@ def measure(
             time.sleep(SETTLE_S / 2)
             return {"renew": ClosedLoop(clients, WINDOW, servers.cpu_s, phase_s).renew(range(count)).summary()}
     with _started(scenario, program, count + BURST + 1) as (servers, clients):
-        first = burst = None
+        first = None
         if scenario.times_first_client and not is_repeat:
             time.sleep(START_S)
-            first = _at_once(clients, range(count + BURST, clients.count))
+            first = ClosedLoop(clients, 1).acquire(range(count + BURST, clients.count)).summary()
         _wait_for_offer(servers, clients)
         idle_mb = servers.memory_mb()
-        if not (is_repeat and program in (KEA, KEA_SYNCED)):
-            burst = _at_once(clients, range(count, count + BURST))
-            time.sleep(SETTLE_S)
+        ClosedLoop(clients, BURST).acquire(range(count, count + BURST))
+        time.sleep(SETTLE_S)
         loop = ClosedLoop(clients, WINDOW, servers.cpu_s, phase_s)
         ramp, acquired = loop.acquire(range(count // 3)), loop.acquire(range(count // 3, count))
         time.sleep(SETTLE_S / 2)
@@ -105,7 +95,6 @@ def measure(
             renewed = with_deferred_work(peak, servers.cpu_s, servers.replication_lag)
         return {
             "first": first,
-            "burst": burst,
             "ramp": ramp.summary(),
             "acquire": {**acquired.summary(), "duplicates": clients.duplicates()},
             "renew": renewed.summary(),
@@ -121,7 +110,7 @@ def main() -> int:
     parser.add_argument("program", choices=PROGRAM_TITLES)
     parser.add_argument("--clients", type=int, default=CLIENTS, metavar="N", help="the most new clients")
     parser.add_argument("--seconds", type=float, default=PHASE_S, help="the time for each phase")
-    parser.add_argument("--repeat", action="store_true", help="leave out the first client and Kea's burst")
+    parser.add_argument("--repeat", action="store_true", help="leave out the first client")
     options = parser.parse_args()
     kernel.isolate()
     scenario = SCENARIOS[options.scenario]

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from bench.document import PAGES, SECTIONS, fill, main, report
 from bench.rounds import rows
-from bench.scenarios import PURE
+from bench.scenarios import PURE, RUSHES
 from bench.sections import END, MARK
 
 README = PAGES[-1].read_text()
@@ -35,9 +35,12 @@ def complete():
     """Return three idle rounds of every row, in which ddhcp is twice as fast as the others, and waits 250 ms."""
 
     def run(key):
+        if key == "rush":
+            rush = {"bound": 5000, "all_bound_s": 33.2, "cpu_ms": 0.8, "renewals_lost": 0, "duplicates": 0}
+            return {"other_load": 0.02} | {name: dict(rush) for name in RUSHES}
         is_ours = "ddhcp" in key
-        wait, rate = {"slowest_ms": 250 if is_ours else 4}, {"per_s": 2000 if is_ours else 1000}
-        return {"other_load": 0.02, "acquire": rate, "renew": rate, "burst": wait, "first": wait}
+        wait, rate = {"p50_ms": 250 if is_ours else 4}, {"per_s": 2000 if is_ours else 1000}
+        return {"other_load": 0.02, "acquire": rate, "renew": rate, "first": wait}
 
     runs = {job.key: [run(job.key) for _ in range(row.needed)] for row in rows() for job in row.jobs}
     return {"machine": MACHINE, "is_tiny": False, "runs": runs}
@@ -95,6 +98,28 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     assert "2,000 new clients a second (2,000 in pure Python), and Kea in hot standby served 1,000." in page
 
 
+def test_the_rush_is_the_median_of_its_rounds_in_which_some_did_not_end(write) -> None:
+    found = complete()
+    for run, ours, theirs in zip(found["runs"]["rush"], (None, 20, 31), (None, 90, None), strict=True):
+        run["ddhcp"] |= {"all_bound_s": ours, "duplicates": 1}
+        run["dnsmasq"] |= {"all_bound_s": theirs, "bound": 5000 if theirs else 3100}
+    page = write(found)[1]
+    assert "bound 5,000 devices that start at once in 31 s (33 s in pure Python), Kea in 33 s" in page
+    assert "dnsmasq in over 120 s (3,100 bound)" in page
+    assert "| ddhcp | 31 s | 0.80 | 0 | 3 |" in SECTIONS["rush"](found)
+
+
+def test_the_rush_and_the_other_figures_are_written_apart_and_only_with_three_rounds(write) -> None:
+    found = complete()
+    rush = found["runs"]["rush"]
+    found["runs"]["rush"] = rush[:2]
+    status, page = write(found)
+    assert (status, "0.5.0 served" in page, "0.5.0 bound" in page) == (1, True, False)
+    found["runs"] = {"rush": rush}
+    status, page = write(found)
+    assert (status, "0.5.0 served" in page, "0.5.0 bound" in page) == (1, False, True)
+
+
 def test_a_run_on_a_busy_machine_changes_no_figure(write) -> None:
     found = complete()
     found["runs"]["pair ddhcp"].append({"other_load": 0.5, "acquire": {"per_s": 1}})
@@ -149,17 +174,17 @@ def test_the_page_names_the_errors_of_ddhcp_alone() -> None:
 
 
 def test_only_marked_sections_are_replaced() -> None:
-    filled = fill(f"before\n{MARK.format('machine')}\nold\n{END}\nafter\n", results())
+    filled = fill(f"before\n{MARK.format('machine')}\nold\n{END}\nafter\n", results(), SECTIONS)
     assert filled.startswith("before\n")
     assert filled.endswith("after\n")
     assert "old" not in filled
     assert "Kea 3.0.4" in filled
-    assert fill(filled, results()) == filled
+    assert fill(filled, results(), SECTIONS) == filled
 
 
 def test_a_mark_without_an_end_is_an_error() -> None:
     with pytest.raises(ValueError, match="has no"):
-        fill(MARK.format("machine"), results())
+        fill(MARK.format("machine"), results(), SECTIONS)
 
 
 def test_the_pages_have_one_place_for_every_section() -> None:

@@ -15,10 +15,17 @@ LIMIT_S = 360.0
 )
 def test_every_client_is_served(scenario: str, program: str) -> None:
     found = run_job(Job("", "bench.throughput", (scenario, program, "--clients", "300", "--seconds", "60")), LIMIT_S)
-    done = found["burst"]["bound"], found["ramp"]["done"], found["acquire"]["done"], found["renew"]["done"]
-    assert done == (200, 100, 200, 300)
+    done = found["ramp"]["done"], found["acquire"]["done"], found["renew"]["done"]
+    assert done == (100, 200, 300)
     assert found["acquire"]["duplicates"] == 0
-    assert scenario != "ipv6" or found["first"]["bound"] == 1
+    assert scenario != "ipv6" or found["first"]["done"] == 1
+
+
+@pytest.mark.repetition
+@pytest.mark.parametrize("options", [("--pair", "--relayed", "--returning"), ("--ipv6", "--relayed")])
+def test_every_device_of_a_rush_is_bound(options: tuple[str, ...]) -> None:
+    found = run_job(Job("", "bench.rush", (DDHCP, "--devices", "100", *options)), LIMIT_S)
+    assert (found["bound"], found["duplicates"], found["renewals_lost"]) == (100, 0, 0)
 
 
 @pytest.mark.repetition

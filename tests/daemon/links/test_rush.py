@@ -51,8 +51,11 @@ def test_a_lone_server_wastes_no_work_in_a_rush(network):
 
 
 def test_begun_exchanges_end_before_new_ones_begin():
-    rush, devices = slow_rush()
-    rush.devices.switch_on(devices, rush.now, 2)
+    rush = Rush()
+    devices = rush.devices.add(DEVICES, [UDHCPC])  # known clients are served in the order of their arrival
+    rush.bind(devices)
+    rush.slow_down(COST_S)
+    rush.devices.switch_on(devices, rush.now, 0)
     rush.run_until(rush.now + WORK_S / 2)
     assert DEVICES - len(rush.devices.waiting) > DEVICES / 3
 

@@ -117,6 +117,12 @@ def test_a_queued_discover_is_deferred_only_if_it_is_fresh_and_the_partner_keeps
     assert not pair.offer_at_once(pair.theirs[3])
 
 
+def test_a_slow_server_lets_its_partner_go_first_however_long_a_discover_was_queued():
+    pair = Pair()
+    pair.feed(0, e.Slowness(True))
+    assert not pair.offer_at_once(pair.ours[0], waited_s=DEFER_S)
+
+
 def test_a_partners_client_gets_no_rapid_commit_from_a_busy_server():
     pair = Pair(policy=Policy(subnets6=(SUBNET,), rapid_commit=True))
     kinds = []
@@ -130,9 +136,9 @@ def test_a_partners_client_gets_no_rapid_commit_from_a_busy_server():
 
 
 def test_only_a_partners_beacon_has_priority():
-    pair = Pair(heartbeat_s=1)
+    pair = Pair()
     pair.partition(splits_lan=False)
-    pair.run_for(10)
+    pair.run_for(80)
     beacon = next(each for each in pair.beacons if each.address == FIRST_SERVER).payload
     forged = BEACON + bytes(len(beacon) - len(BEACON))
     places = [pair.nodes[0].place_of(e.DhcpReceived("client0", each, 0, 0), pair.now) for each in (beacon, forged)]
@@ -182,3 +188,16 @@ def test_only_the_request_for_an_advertised_address_has_priority():
     offer = pair.offer_at_once(client)
     requests = [pair.dialect.request(client, 2, each) for each in (offer, Offer(offer.address + 1, offer.server))]
     assert [pair.nodes[0].place_of(pair.event(client, each), pair.now)[0] for each in requests] == [SELECTING, NEW]
+
+
+def test_a_release_of_an_own_address_is_no_renewal_and_a_query_gains_nothing_from_it():
+    pair = Pair(is_ipv6=True)
+    client = pair.client()
+    client.boot()
+
+    def priority(kind):
+        options = {c6.OPT_CLIENT_ID: client.duid, c6.OPT_SERVER_ID: client.server_id}
+        event = pair.event(pair.ours[0], Message6(kind, 1, options, client.ias).encode())
+        return pair.nodes[0].place_of(event, pair.now)[0]
+
+    assert [priority(kind) for kind in (c6.RENEW, c6.RELEASE, c6.INFORMATION_REQUEST)] == [RENEWING, SELECTING, NEW]
