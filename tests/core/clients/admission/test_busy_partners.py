@@ -117,6 +117,18 @@ def test_a_queued_discover_is_deferred_only_if_it_is_fresh_and_the_partner_keeps
     assert not pair.offer_at_once(pair.theirs[3])
 
 
+def test_a_partner_that_is_not_on_a_link_gets_only_the_clients_that_are_relayed_there():
+    pair = Pair()
+    payloads = [Dhcp4(relay).discover(pair.theirs[0], 1) for relay in (0, 0x0A090001)]
+    places = [pair.nodes[0].place_of(e.DhcpReceived("client1", each, 0, 0), pair.now) for each in payloads]
+    assert [place[0] for place in places] == [NEW, PARTNERS]
+
+
+def test_a_client_without_a_hardware_address_is_left_to_nobody():
+    pair = Pair()
+    assert [pair.priority(Identity(bytes(6), b"infini"), at) for at in (0, 1)] == [NEW, NEW]
+
+
 def test_a_slow_server_lets_its_partner_go_first_however_long_a_discover_was_queued():
     pair = Pair()
     pair.feed(0, e.Slowness(True))
@@ -152,9 +164,11 @@ def test_a_roamed_device_comes_before_new_ones():
     def priority(said):
         return swarm.nodes[0].place_of(e.DhcpReceived(swarm.link, said.encode(), 0, SERVER_ID), swarm.now)[0]
 
-    swarm.cut = lambda sender, receiver: True
     assert priority(message(c.REQUEST, 2, ciaddr=held ^ 1)) == ELSEWHERE
     assert priority(message(c.REQUEST, 2, ciaddr=held ^ 0x400)) == NEW  # in a free block
+    swarm.run_for(5)
+    assert 0 in swarm.storing(held)
+    assert priority(message(c.REQUEST, 2, ciaddr=held ^ 1)) == NEW  # this node would know such a lease
 
 
 def test_a_client_that_is_offered_a_peers_address_ends_its_exchange_first():

@@ -25,6 +25,7 @@ def test_a_client_counts_as_known_only_with_its_own_address_and_link():
         (request(1, o50=bound, o54=SERVER), SELECTING), (say(c.DECLINE, 1, o50=bound), SELECTING),
         (discover(3), NEW), (say(c.DECLINE, 3, o50=bound), NEW), (request(1, ciaddr=other), NEW),
         (request(1, ciaddr=address("192.0.2.1")), NEW), (discover(1, giaddr=RELAY), NEW),
+        (discover(1, giaddr=SERVER + 1), RETURNING),
     )  # fmt: skip
     assert [place(segment, message)[0] for message, _ in said] == [priority for _, priority in said]
 
