@@ -16,8 +16,7 @@ from ddhcp.setup.policy_questions import USUAL_HISTORY
 DOMAIN = "bench.example"
 DNS_PORT = 1053
 NAMES = 1000  # that the DNS servers know
-_POOL = ("10.77.1.0", "10.77.250.255")
-_RELAYED_POOL = ("10.78.1.0", "10.78.250.255")
+_MOST = 250 * 256  # addresses in an IPv4 pool
 _QUICK_START = {"heartbeat-delay": 500}  # with the default, a Kea pair serves only after 40 s
 _KEA_QUEUE = 256  # packets; the default of 64 would drop a part of the burst
 _POSTGRESQL_THREADS = 8  # as Kea's manual recommends
@@ -53,7 +52,8 @@ def _clients_subnet(scenario: Scenario) -> tuple[IPv4Network | IPv6Network, tupl
     if scenario.is_ipv6:
         network = RELAYED6 if scenario.is_relayed else PREFIX6
         return network, (str(network[0x10000]), str(network[0x1FFFF]))
-    return (RELAYED, _RELAYED_POOL) if scenario.is_relayed else (ADDRESS.network, _POOL)
+    network4 = RELAYED if scenario.is_relayed else ADDRESS.network
+    return network4, (str(network4[256]), str(network4[255 + min(scenario.addresses or _MOST, _MOST)]))
 
 
 def _ddhcp_settings(place: Place) -> list[str]:
@@ -72,10 +72,13 @@ def _ddhcp_settings(place: Place) -> list[str]:
     if scenario.is_relayed and not scenario.is_ipv6:
         lines += ["[[subnet]]", f'network = "{ADDRESS.network}"', "reservations-only = true"]
         lines += ["[[subnet]]", f'network = "{RELAYED}"', f'relays = "{GIADDR}"', f'routers = "{GIADDR}"']
+    network, pool = _clients_subnet(scenario)
+    ranges = f'ranges = "{pool[0]}-{pool[1]}"'
+    if scenario.addresses and not scenario.is_ipv6:
+        lines += [ranges] if scenario.is_relayed else ["[[subnet]]", f'network = "{network}"', ranges]
     if scenario.is_ipv6:
         lines += ["limits.identities-per-mac = 0", "limits.discover-per-second = 0"]  # one interface sends for all
-        network, pool = _clients_subnet(scenario)
-        lines += ["[[subnet]]", f'network = "{network}"', f'ranges = "{pool[0]}-{pool[1]}"']
+        lines += ["[[subnet]]", f'network = "{network}"', ranges]
         if scenario.is_relayed:
             lines.append(f'relays = "{network[1]}"')
     return lines

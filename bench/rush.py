@@ -25,6 +25,7 @@ from ddhcp.sim.phone_models import PhoneModel
 from ddhcp.testbed import kernel
 
 WITHIN_S = 5.0  # in which all devices are switched on
+LEAST_POOL = 8192  # a far larger pool than the devices need would slow ISC dhcpd down
 CALM = 40  # the devices that have come before, and renew
 CALM_PER_S = 250  # the pace of returning devices when they get their first lease
 SETTLE_S = 5.0  # before the rush, so that a pair has met and copied its leases
@@ -86,7 +87,8 @@ def _connect(rush: Rush) -> tuple[Dialect, DeviceLink]:
 
 def measure(rush: Rush) -> dict[str, Any]:
     """Return when all devices were bound, the CPU time of all servers for each, and what went wrong. Raises OSError."""
-    scenario = Scenario("rush", "", rush.servers, is_relayed=rush.is_relayed, is_ipv6=rush.is_ipv6)
+    addresses = max(LEAST_POOL, rush.devices * 3 // 2)
+    scenario = Scenario("rush", "", rush.servers, is_relayed=rush.is_relayed, is_ipv6=rush.is_ipv6, addresses=addresses)
     with ExitStack() as stack:
         stack.enter_context(limited([os.getpid()], _OWN_CORES))
         servers = stack.enter_context(running(scenario, rush.program, parent=None if rush.is_on_disk else _IN_MEMORY))

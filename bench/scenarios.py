@@ -18,6 +18,7 @@ class Scenario:
     ``rival`` and ``variants`` run in turn with ddhcp; ``others`` are measured only once. ``is_routed``: the servers
     share no link. ``times_first_client``: the subnet's very first client is timed as well. ``writes_renewals``: the
     servers store even the renewal of a lease that is seconds old. ``is_brief``: the run only serves to time renewals.
+    ``addresses``: the size of the IPv4 pool; 0 for nearly all of the network.
     """
 
     name: str
@@ -30,6 +31,7 @@ class Scenario:
     times_first_client: bool = False
     writes_renewals: bool = False
     is_brief: bool = False
+    addresses: int = 0
     rival: str = KEA
     variants: tuple[str, ...] = ()
     others: tuple[str, ...] = ()

@@ -1,8 +1,11 @@
 """Which clients a busy server leaves to its partner, and what it concludes from messages that were queued."""
 
+from dataclasses import replace
+
 import pytest
 from bench.device_messages import Dhcp4, Dhcp6, Identity, Offer
 
+from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.clients.admission.load_balancing import DEFER_S, KEEPS_UP_S
@@ -15,7 +18,7 @@ from ddhcp.dhcp6 import Ia, Relay
 from ddhcp.dhcp6 import Message as Message6
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, PD, SUBNET, Lan6, address
-from support.swarm_helpers import SERVER_ID, claimed, lease, message
+from support.swarm_helpers import CONFIG, SERVER_ID, chaddr, claimed, lease, message
 from support.virtual_lan import FIRST_SERVER, mac
 
 FAMILIES = pytest.mark.parametrize("is_ipv6", [False, True], ids=["ipv4", "ipv6"])
@@ -172,14 +175,14 @@ def test_a_roamed_device_comes_before_new_ones():
 
 
 def test_a_client_that_is_offered_a_peers_address_ends_its_exchange_first():
-    swarm = claimed(4)
-    held = lease(swarm, 1)
-    node = min(set(range(4)) - set(swarm.storing(held)))
-    selection = e.DhcpReceived(swarm.link, message(c.REQUEST, o50=held, o54=SERVER_ID).encode(), 0, SERVER_ID)
-    assert swarm.nodes[node].place_of(selection, swarm.now)[0] == NEW
-    (offer,) = swarm.client_sends(node, message(c.DISCOVER, o50=held))
-    assert offer.yiaddr == held
-    assert swarm.nodes[node].place_of(selection, swarm.now)[0] == SELECTING
+    swarm = claimed(2, replace(CONFIG, pool=Pool(0x0A000000, 27, 32)))  # only one node has a block
+    for node in (0, 1):
+        swarm.client_sends(node, message(c.DISCOVER, node))
+        swarm.run_for(2)
+        offered = swarm.answers[-1].message
+        assert offered.chaddr == chaddr(node)
+        selection = message(c.REQUEST, node, o50=offered.yiaddr, o54=SERVER_ID).encode()
+        assert swarm.nodes[node].place_of(e.DhcpReceived(swarm.link, selection, 0, 0), swarm.now)[0] == SELECTING
 
 
 def test_a_solicit_or_request_replaces_only_those_of_its_own_association_and_relay():
