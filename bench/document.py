@@ -122,7 +122,7 @@ def _ramps(results: Results) -> str:
 
 def _first_clients(results: Results) -> str:
     def row(each: Scenario) -> list[str]:
-        return [each.title, *_both(results, each, "first", "p50_ms")]
+        return [each.title, *_both(results, each, "first", "waited_ms")]
 
     return table(["the first client after a start", "ddhcp, ms", "Kea, ms"], map(row, (RELAYED, IPV6)))
 

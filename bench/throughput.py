@@ -60,6 +60,13 @@ def _started(scenario: Scenario, program: str, count: int, more_settings: str = 
         yield servers, clients
 
 
+def _time_last_client(servers: Servers, clients: Crowd) -> float:
+    """Return the milliseconds until the client with the highest number is bound."""
+    loop, began = ClosedLoop(clients, 1), time.monotonic()
+    servers.wait_until(lambda: bool(loop.acquire([clients.count - 1]).whole_ns), "a lease")
+    return round(1000 * (time.monotonic() - began), 1)
+
+
 def measure(
     scenario: Scenario, program: str, count: int = CLIENTS, phase_s: float = PHASE_S, *, is_repeat: bool = False
 ) -> dict[str, Any]:
@@ -81,7 +88,7 @@ def measure(
         first = None
         if scenario.times_first_client and not is_repeat:
             time.sleep(START_S)
-            first = ClosedLoop(clients, 1).acquire(range(count + BURST, clients.count)).summary()
+            first = {"waited_ms": _time_last_client(servers, clients)}
         _wait_for_offer(servers, clients)
         idle_mb = servers.memory_mb()
         ClosedLoop(clients, BURST).acquire(range(count, count + BURST))

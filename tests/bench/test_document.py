@@ -39,7 +39,7 @@ def complete():
             rush = {"bound": 5000, "all_bound_s": 33.2, "cpu_ms": 0.8, "renewals_lost": 0, "duplicates": 0}
             return {"other_load": 0.02} | {name: dict(rush) for name in RUSHES}
         is_ours = "ddhcp" in key
-        wait, rate = {"p50_ms": 250 if is_ours else 4}, {"per_s": 2000 if is_ours else 1000}
+        wait, rate = {"waited_ms": 250 if is_ours else 4}, {"per_s": 2000 if is_ours else 1000}
         return {"other_load": 0.02, "acquire": rate, "renew": rate, "first": wait}
 
     runs = {job.key: [run(job.key) for _ in range(row.needed)] for row in rows() for job in row.jobs}

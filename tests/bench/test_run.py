@@ -18,7 +18,7 @@ def test_every_client_is_served(scenario: str, program: str) -> None:
     done = found["ramp"]["done"], found["acquire"]["done"], found["renew"]["done"]
     assert done == (100, 200, 300)
     assert found["acquire"]["duplicates"] == 0
-    assert scenario != "ipv6" or found["first"]["done"] == 1
+    assert scenario != "ipv6" or found["first"]["waited_ms"] > 0
 
 
 @pytest.mark.repetition
