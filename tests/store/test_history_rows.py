@@ -152,6 +152,12 @@ def test_a_devices_period_ends_where_a_recent_row_has_the_next_device(store):
     assert periods(store, PHONE) == [(0, 500)]
 
 
+def test_the_rows_of_one_second_do_not_multiply_with_each_copy(store):
+    for _ in range(3):
+        store.commit([copy(10, 10, 10, LAPTOP), copy(10, 50, 99)])
+    assert count_periods(store.path) == 2
+
+
 def test_a_brief_lease_does_not_hide_the_device_that_ends_a_period(store):
     store.commit([copy(0, 10, 900), copy(10, 10, 10, LAPTOP), copy(500, 600, 600, LAPTOP)])
     assert periods(store, PHONE) == [(0, 500)]
