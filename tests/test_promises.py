@@ -34,6 +34,7 @@ from ddhcp.settings import parse
 from ddhcp.setup import backup_file
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
+from ddhcp.store.history_pages import FIRST, read_page
 from support import public_names, releases
 from support.dhcp6 import SUBNET
 from support.managed_lan6 import ManagedLan6
@@ -358,6 +359,19 @@ def test_a_history_of_version_0_15_gives_the_answers_that_it_gave_there(tmp_path
                 found = [[x.address, x.mac.hex(), *x[2:5], x.hostname.decode(), x.node.decode()] for x in rounded]
                 assert found == expected
             store.commit([])
+
+
+def test_a_history_of_version_0_16_keeps_its_running_and_its_former_periods(tmp_path: Path) -> None:
+    path = restore("72f5fc1a/store.sql", tmp_path)
+    with closing(sqlite3.connect(path)) as db:
+        without_marks = "select address, mac, heard_at from {} where ended_at >= began_at"
+        heard = [row for table in ("past", "running") for row in db.execute(without_marks.format(table))]
+    with closing(SqliteStore(path)) as store:
+        store.commit([])
+    periods, _ = read_page(path, FIRST, 1000)
+    assert len(heard) > 51  # the running ones
+    for address, mac, at in heard:
+        assert any(row[:2] == (address, mac) and row.began_at <= at <= row.until for row in periods)
 
 
 def test_the_registered_addresses_of_version_0_15_load_without_the_ended_one(tmp_path: Path) -> None:

@@ -18,6 +18,7 @@ from ddhcp.store.committer import Committer
 from ddhcp.store.connection import PAGE_BYTES
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
+from ddhcp.store.periods import HistoryRow
 from ddhcp.store.writer import WriterThread
 from support.stores import committed, load_store, past
 
@@ -147,7 +148,7 @@ def test_the_loss_is_dated_and_the_rows_between_two_damaged_pages_are_kept(path)
     loss = load_store(path).history_loss
     assert PERIODS - 200 < count(path) < PERIODS
     with closing(sqlite3.connect(path)) as db:
-        lost = {period(number).past.at for number in range(PERIODS)} - {
+        lost = {HistoryRow(*period(number).row).heard_at for number in range(PERIODS)} - {
             at for (at,) in db.execute("select heard_at from past")
         }
     first, last = (time.strftime("%Y-%m-%d %H:%M", time.localtime(at)) for at in (min(lost), max(lost)))

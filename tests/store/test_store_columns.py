@@ -9,6 +9,8 @@ from ddhcp.core.definitions.domain_tags import MAX_FQDN_FLAGS
 from ddhcp.core.records import StoredLease
 from ddhcp.primitives.identifiers import MAX_SLOT
 from ddhcp.store.lease_rows import insert_leases, read_leases
+from ddhcp.store.migrations.left_column import add_left_column
+from ddhcp.store.migrations.period_columns import add_period_columns
 from ddhcp.store.schema import MIGRATIONS
 
 UINT32 = ([0, 0xFFFFFFFF], [-1, 1 << 32, "text"])
@@ -40,6 +42,8 @@ VALID_AND_INVALID = {
 def db():
     with contextlib.closing(sqlite3.connect(":memory:")) as connection:
         connection.executescript("".join(MIGRATIONS))
+        add_period_columns(connection)
+        add_left_column(connection)
         yield connection
 
 
@@ -47,7 +51,7 @@ def stored(db: sqlite3.Connection, **values: object) -> StoredLease:
     usual = {"address": 1, "identity": b"\0a", "chaddr": bytes(16), "state": "leased", "expires_at": 5.0}
     row = StoredLease(**usual | {"granted_s": 60} | values)
     db.execute("delete from lease")
-    insert_leases(db, [row], 100.0)
+    insert_leases(db, [row], 100.0, now=0.0)
     return row
 
 
