@@ -164,9 +164,11 @@ def test_a_partners_wait_is_listed_once(lan, has_own_wait):
 def test_a_server_that_is_retired_right_after_its_stop_is_no_missing_copy(tmp_path, monkeypatch):
     with contextlib.ExitStack() as resources:
         lan = ManagedLan6(tmp_path, monkeypatch, resources, ("attic", "cellar", "shed"))
-        lan.arrive(4, at=0)
+        for number in range(3):
+            lan.arrive(4, at=number)
+        lan.pass_time(20)
         lan.stop(2)
-        lan.servers[0].ask("retire", node="shed")
+        lan.servers[1].ask("retire", node="shed")
         lan.pass_time(5)
         assert [server.ask("status")["redundancy"]["unreplicated"] for server in lan.servers[:2]] == [0, 0]
 
