@@ -29,7 +29,7 @@ GRID = Grid(
 )  # fmt: skip
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_lived_in_mesh_has_no_avoidable_duplicate_and_serves_better_than_classic_nodes() -> None:
     seeds = (3, 4, 5)
     ours = [SCENARIOS["short"](Run("ours", 5, seed=seed)) for seed in seeds]
@@ -212,7 +212,7 @@ def test_a_part_of_a_day_has_its_share_of_reboots_and_splits() -> None:
     assert (len(booted), len(mesh.splits)) == (3, 12)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_an_aged_mesh_announces_more(monkeypatch) -> None:
     monkeypatch.setattr("ddhcp.sim.evaluation.ordinary_day.DAY_S", 5400)
     run = Run("ours", 3, clients=2, devices="mixed", pool_prefix_len=17)
@@ -299,7 +299,7 @@ def test_the_contenders_have_the_settings_of_their_deployment() -> None:
     }
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_lease_costs_few_messages_and_no_more_in_a_larger_mesh() -> None:
     small = SCENARIOS["lease-b5"](Run("ours", 8))
     large = SCENARIOS["lease-b5"](Run("ours", 24))

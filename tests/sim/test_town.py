@@ -48,6 +48,7 @@ def test_each_node_floods_a_few_multicasts_however_long_the_others_take_to_start
     assert mesh.take_figures()["multicasts"] <= 10 * NODES
 
 
+@pytest.mark.repetition
 def test_nodes_without_disks_learn_the_survivors_claims_despite_loss():
     mesh = town(loss=0.1)
     assert start_in_turn(mesh, mesh.boot_diskless, survivors=10) == []
@@ -61,6 +62,7 @@ def test_nodes_of_the_last_release_learn_all_claims_too(tmp_path):
     assert start_in_turn(mesh, mesh.boot_diskless, survivors=10) == []
 
 
+@pytest.mark.repetition
 def test_after_a_long_split_all_know_the_claims_of_a_node_that_has_rebooted_in_it():
     mesh = town(24)
     mesh.split(range(12), 5000)

@@ -13,7 +13,7 @@ def heard_by(host) -> int:
     return sum(peer.state == "up" for peer in host.node.inspect.peers(host.now()))
 
 
-@pytest.mark.parametrize("seed", repeated_after(3, range(1, 10)))
+@pytest.mark.parametrize("seed", repeated_after(1, range(1, 10)))
 def test_a_slow_router_hears_all_peers_before_it_claims_and_keeps_up_afterwards(seed: int) -> None:
     mesh = Mesh(Run("ours", 20, seed=seed, clients=1, has_key=True), block_timeout_s=300)
     mesh.start()

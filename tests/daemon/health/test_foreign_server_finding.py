@@ -270,7 +270,7 @@ def day_of_roaming(mesh):
     assert leases > 150
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_day_of_roaming_in_a_mesh_raises_no_finding(tmp_path):
     with contextlib.ExitStack() as resources:
         mesh = ManagedMesh(tmp_path, resources)

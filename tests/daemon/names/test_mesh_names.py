@@ -205,6 +205,7 @@ def test_a_lossy_mesh_keeps_its_names_and_stays_quiet(make_mesh):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("publishers", [3, 8])
+@pytest.mark.first_case_in_ci
 def test_a_contested_name_follows_its_holder_everywhere(make_mesh, publishers):
     mesh = make_mesh(8, publishers)
     first, second = mesh.devices[7], mesh.join(6, 9, "pc7")
