@@ -286,7 +286,7 @@ def playground() -> None:
 def main() -> None:
     """Take all screenshots."""
     if shutil.which("chromium") is None:
-        sys.exit("chromium is not on the PATH; run tools/unpack, and add build/programs/bin")
+        sys.exit("chromium is not on the PATH; run tools/unpack bench, and add build/programs/bin")
     playground()
     if sys.argv[1:] == ["mesh"]:
         return

@@ -31,10 +31,12 @@ _WATCH_GLIDES = """() => {
 
 @contextlib.contextmanager
 def chromium():
-    """Start a browser in the caller's network namespace."""
+    """Start a browser in the caller's network namespace. The headless shell needs far less CPU time than Chromium."""
+    program = shutil.which("chromium-headless-shell")
+    assert program, "chromium-headless-shell is missing; run `tools/unpack test slow`"
     expect.set_options(timeout=PATIENCE_MS)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=list(FLAGS))
+        browser = playwright.chromium.launch(executable_path=program, args=list(FLAGS))
         with contextlib.closing(browser):
             yield browser
 
