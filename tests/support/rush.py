@@ -62,7 +62,7 @@ class SlowServer:
 
     def next_turn_at(self):
         has_work = self.from_clients or self.from_others or self._intakes.pending
-        return max(self.clock, self._rush.now if has_work else self.node.deadline() or math.inf)
+        return max(self.clock, self._rush.now if has_work else self._deadline(-math.inf))
 
     def turn(self, now):
         self.clock = now
@@ -91,8 +91,12 @@ class SlowServer:
             self.work(_HANDLED)
             self._feed(event, now)
 
+    def _deadline(self, now):
+        deadline = self.node.deadline(now)
+        return math.inf if deadline is None else deadline
+
     def _wake(self):
-        if (self.node.deadline(self.clock) or math.inf) <= self.clock:
+        if self._deadline(self.clock) <= self.clock:
             self._feed(e.Wake(), self.clock)
 
     def _feed(self, event, now):
