@@ -143,7 +143,8 @@ class Run:
 
     def _deadline(self, number: int) -> float:
         self.steps.append((number, None, self.now))
-        return self._nodes[number].deadline(self.now) or math.inf
+        deadline = self._nodes[number].deadline(self.now)
+        return math.inf if deadline is None else deadline
 
     def _feed(self, number: int, event: e.Event) -> None:
         self.steps.append((number, event, self.now))

@@ -38,6 +38,11 @@ def configuration(count: int) -> NodeConfig:
     return node_config(settings, pool_network(settings, []))
 
 
+def _deadline(node: Node, now: float) -> float:
+    deadline = node.deadline(now)
+    return math.inf if deadline is None else deadline
+
+
 class Pair:
     """Two nodes on a lossless link, with clients that accept every offer."""
 
@@ -72,7 +77,7 @@ class Pair:
     def run(self, seconds: float) -> None:
         """Advance the virtual time."""
         end = self.now + seconds
-        while (due := min((node.deadline(self.now) or math.inf, at) for at, node in enumerate(self.nodes)))[0] <= end:
+        while (due := min((_deadline(node, self.now), at) for at, node in enumerate(self.nodes)))[0] <= end:
             self.now = max(self.now, due[0])
             self.feed(due[1], e.Wake())
         self.now = end
