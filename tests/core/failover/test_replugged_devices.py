@@ -90,6 +90,15 @@ def test_a_late_discover_with_rapid_commit_frees_nothing():
     assert not is_free(lan)
 
 
+@pytest.mark.parametrize(("field", "keeps_port"), [("o50", False), ("ciaddr", True)], ids=["reboot", "renewal"])
+def test_a_device_that_returns_without_option_82_has_no_port(field, keeps_port):
+    lan = WatchedLan(1, policy=POLICY, **SETTINGS)
+    address = lan.join(LAPTOP, **at_port(PLAIN_PORT))
+    lan.tell(c.RELEASE, LAPTOP, ciaddr=address, giaddr=RELAY)
+    assert lan.kinds(c.REQUEST, LAPTOP, giaddr=RELAY, **{field: address}) == {c.ACK}
+    assert bool(lan.nodes[0].inspect.record(address).relay_info) is keeps_port
+
+
 @dataclass
 class Device:
     """``address``: the one that it uses, or 0. ``last``: the one that it asks for when it is plugged in."""
