@@ -187,3 +187,15 @@ def test_a_client_renews_after_a_forged_release_although_its_rate_limit_is_used_
         segment.send(discover(1), wait_s=0)
     segment.send(say(c.RELEASE, 1, ciaddr=bound, o54=SERVER), wait_s=0)
     assert [reply.kind for reply in segment.send(request(1, ciaddr=bound), source=bound, wait_s=0)] == [c.ACK]
+
+
+def test_a_rush_takes_no_lease_of_a_shared_mac_address_while_blocks_are_free():
+    """A client that has just got its address may still be checking it, and then answers no probe."""
+    segment = Segment()
+    shared = {segment.lease(1, o61=b"\0" + bytes((number,))) for number in range(12)}
+    for client in range(2, 80):
+        segment.send(discover(client), wait_s=0)
+    for _ in range(8):  # a busy server's claim takes longer than its probes
+        segment.now += 0.3
+        segment.feed(e.Wake())
+    assert {lease.address for lease in segment.node.leases() if lease.state == "leased"} == shared
