@@ -401,7 +401,9 @@ def test_a_subnet_gets_a_range_and_any_option(pair, page):
     page.get_by_role("link", name=LAN, exact=True).click()
     review(page, "Edit subnet", {"options": {"ntp-server": "soon"}})
     expect(page.get_by_label("Value of ntp-server in options")).to_have_attribute("aria-invalid", "true")
-    options = {"ntp-server": "", "ntp-servers": "192.168.1.5", "dns-servers": "9.9.9.9, 1.1.1.1"}
+    names = page.locator('#change [name="options name"]')
+    names.nth([name.input_value() for name in names.all()].index("ntp-server")).fill("ntp-servers")
+    options = {"ntp-servers": "192.168.1.5", "dns-servers": "9.9.9.9, 1.1.1.1"}
     fill(page, {"ranges": "192.168.1.30 - 192.168.1.93", "lease-time": "2h", "options": options})
     press(page, "Review")
     expect(page.locator("#review")).to_contain_text(re.compile(r"[1-9]\d* running leases? will not be renewed"))
