@@ -46,9 +46,11 @@ def test_a_queue_does_not_hide_the_addresses_of_a_dead_partner():
     lan = VirtualLan(pool=POOL)
     lan.arrive(2)
     lan.kill(1)
+    before, _, _ = verdict(lan)
     for client in range(100, 135):
         lan.send(c.DISCOVER, client)
     lan.run_for(3)
     counts, _, names = verdict(lan)
-    assert counts["free"] > counts["available"] == 0
+    assert (counts["available"], counts["free"]) == (0, before["free"] - before["available"])
+    assert counts["free"] > 0
     assert "pool-full" in names
