@@ -11,7 +11,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.bindings import record_merge
 from ddhcp.core.state.lease import LEASED, Lease
-from ddhcp.swarm.sync import AddressRecord
+from ddhcp.swarm.sync import HAS_GRANTED, IS_CONFIRMED, AddressRecord
 from support.managed_lan6 import NAMES, ManagedLan6
 from support.repetitions import repeated_after
 from support.virtual_lan import LEASE_S, VirtualLan, mac
@@ -100,13 +100,11 @@ def test_a_later_ack_counts_and_so_does_a_correction_of_the_last(at, seconds, is
 
 
 def test_the_record_of_a_member_that_has_granted_nothing_tells_of_no_ack():
-    lease = Lease(1, b"", b"", LEASED, 3600.0)
-    lease.term_s = 3600
-    lease.note_ack(100, 60)
     record = AddressRecord(1, 1, b"")
     record.remaining_s = 3480
-    record_merge._copy_ack(lease, record, 120.0)
-    assert lease.shortened_end() == 160
+    assert record_merge._ack_of(record, 120.0) is None
+    record.flags = HAS_GRANTED | IS_CONFIRMED
+    assert record_merge._ack_of(record, 120.0) == (120, 3480)
 
 
 @either_granter

@@ -30,12 +30,15 @@ class Forgetting(Component):
         self._publisher = publisher
         self._history_s = state.context.config.history_s
         self._turned_off_at = LONG_AGO
-        self._run_at = 0.0
+        self._run_at = LONG_AGO
         self._due: list[Address] = []  # what is left of a pass
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next look for departed devices."""
-        return self._run_at if self._history_s == self._context.config.history_s else 0.0
+        first_at = self._context.started_at + STEP_S
+        if self._history_s != self._context.config.history_s:
+            return first_at  # in the past, so at once
+        return max(self._run_at, first_at)
 
     def run(self, now: float) -> None:
         """Forget the next few devices that have been gone for long enough; all, if the history is turned off."""
@@ -50,7 +53,7 @@ class Forgetting(Component):
         before = max(now - retention_s, self._turned_off_at)
         if not self._due:
             self._due = [lease.address for lease in self._leases if self._is_due(lease, before)]
-            self._decisions.forget_before(before, self._is_known)
+            self._decisions.note_retention(before, self._is_known)
         for address in self._due[-PER_STEP:]:
             lease = self._leases.at(address)
             if lease is not None and self._is_due(lease, before):
