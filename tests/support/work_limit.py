@@ -108,11 +108,14 @@ def pytest_runtest_protocol(item: pytest.Item) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
+    modules = len(sys.modules)
     yield
     if not _is_counting(item.config) or _is_exempt(item):
         return
     steps = item.stash[_STEPS] = _steps() - item.stash[_BEGAN]
-    if steps > LIMIT and item.config.option.costly == "refuse":
+    # Which test is the first to import a module, or to need Hypothesis's tables of characters, is a matter of chance.
+    may_be_first = len(sys.modules) > modules or item.get_closest_marker("hypothesis") is not None
+    if steps > LIMIT and item.config.option.costly == "refuse" and not may_be_first:
         pytest.fail(
             f"{steps:,} steps are too many for a quick test, which may take {LIMIT:,}. Make it cheaper, mark it slow, "
             f"or run `make costly-tests PYTEST_ARGS={item.location[0]}`.",

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ddhcp.control_protocol.client_search import with_vendor
+from ddhcp.control_protocol.client_search import MAX_SEARCH_TEXT, with_vendor
 from ddhcp.control_protocol.explanation import with_location
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
@@ -370,7 +370,7 @@ def test_drain_and_reload_reach_the_daemon(host: Host) -> None:
         ("leases", {"limit": MAX_PAGE + 1}),
         ("leases", {"limit": True}),
         ("leases", {"after": 5}),
-        ("leases", {"search": "x" * 401}),
+        ("leases", {"search": "x" * (MAX_SEARCH_TEXT + 1)}),
         ("blocks", {"after": -1}),
         ("blocks", {"after": "1"}),
         ("map", {"first": 128}),
