@@ -1,5 +1,6 @@
 """Once the history's retention time has passed, a departed device is in no list, and its name is in no store."""
 
+import random
 import sqlite3
 from contextlib import ExitStack, closing
 from dataclasses import replace
@@ -9,9 +10,11 @@ import pytest
 from ddhcp.core import Pool, dotted
 from ddhcp.core.bindings import forgetting
 from ddhcp.core.ipv6.binding import Binding6
+from ddhcp.sim.older_releases import older_release
 from support.api_host import Host
 from support.dhcp6 import Lan6
 from support.history_lan import HistoryLan
+from support.releases import extract
 from support.virtual_lan import VirtualLan, mac
 
 LEASE_S = 60
@@ -103,7 +106,6 @@ def test_a_lease_that_a_missing_server_may_have_renewed_is_not_forgotten():
 
 
 def test_a_partner_that_remembers_longer_brings_no_name_back():
-    """So does a partner of a version that never forgets."""
     lan = visited()
     lan.reconfigure([0], history_s=0)
     lan.stop(1)  # which hands its addresses over
@@ -111,6 +113,43 @@ def test_a_partner_that_remembers_longer_brings_no_name_back():
     lan.stop(0)
     lan.start(0)
     lan.run_for(60)
+    assert 0 not in listing(lan) + naming(lan)
+
+
+@pytest.fixture(scope="module")
+def never_forgetting(tmp_path_factory):
+    return older_release(str(extract("0.16.0", tmp_path_factory.mktemp("release"))))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("granter", [0, 1])
+@pytest.mark.parametrize("halt", [VirtualLan.stop, VirtualLan.kill])
+def test_a_partner_of_0_16_neither_restarts_the_time_nor_brings_a_name_back(never_forgetting, halt, granter):
+    lan = VirtualLan(lease_time_s=LEASE_S, history_s=KEPT_S)
+    config = lan.nodes[0].config
+
+    def restart_partner():
+        halt(lan, 1)
+        lan.install_core(1, never_forgetting.node(config, random.Random(lan.rng.random())))
+        lan.start_core(1)
+        lan.run_for(2 * LEASE_S)
+
+    restart_partner()
+    lan.sent_names = {1: NAME}
+    assert lan.boot(1, at=granter)
+    left_at = lan.now + lan.granted[1]
+    lan.run_until(left_at + KEPT_S / 3)
+    halt(lan, 0)
+    lan.start(0)
+    restart_partner()
+    assert listing(lan) == naming(lan) == [0, 1]
+    lan.run_until(left_at + KEPT_S + KEPT_S / forgetting.PASSES + 5)
+    assert listing(lan) == naming(lan) == [1]
+    restart_partner()
+    assert 0 not in listing(lan) + naming(lan)
+    lan.restart_with_new_disk(0)
+    lan.run_for(60)
+    assert lan.disks[0].leases[lan.held[1]].chaddr == CHADDR
     assert 0 not in listing(lan) + naming(lan)
 
 
