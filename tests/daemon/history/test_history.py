@@ -248,14 +248,15 @@ def test_a_node_that_missed_the_next_device_does_not_prolong_a_devices_period(cl
     assert [(row["began_at"], row["ended_at"]) for row in cluster.history(0, PHONE.hex(":"))] == [(100, 200)]
 
 
-def test_a_row_ends_with_its_lease_although_no_node_recorded_that(cluster: Recording) -> None:
+@pytest.mark.slow
+def test_an_end_that_no_store_has_recorded_is_an_upper_limit(cluster: Recording) -> None:
     address = lease(cluster.swarm, 1, 1)
     pass_time(cluster, 5)
     cluster.deaf = {0, 1, 2}
     cluster.run(1, "release", address=address)
-    pass_time(cluster, 2)
+    pass_time(cluster, KEYED.lease_time_s + KEYED.renewal_slack_s)
     (row,) = cluster.history(0, address)
-    assert row["ended_at"] == pytest.approx(cluster.time(), abs=1)
+    assert (row["ended_at"], row["at_most"]) == (pytest.approx(cluster.time() - 5, abs=3), True)
 
 
 def test_turning_it_on_shows_the_running_leases_and_off_deletes_those_that_end(cluster: Recording) -> None:
