@@ -146,6 +146,13 @@ def test_what_would_never_match_is_refused(text: str) -> None:
         policy_of(f'[[reservation]]\ncircuit-id = "{text}"')
 
 
+@pytest.mark.parametrize("table", ["[[reservation]]", '[[class]]\nname = "c"'])
+@pytest.mark.parametrize("port", ['"Gi1/0/9 of sw4"', '["Gi1/0/9 of sw4"]', '"00:07 of 0a:0b"', '"Gi1, Gi2 of sw4"'])
+def test_a_whole_port_in_one_key_gets_the_advice_to_split_it(table: str, port: str) -> None:
+    with pytest.raises(SettingsError, match='as circuit-id = "A" and remote-id = "B"'):
+        policy_of(f"{table}\ncircuit-id = {port}")
+
+
 def test_a_search_for_a_port_finds_no_longer_number() -> None:
     ports = [(b"Gi1", b"sw4"), (b"Gi12", b"sw4"), (b"Gi1", b"sw41"), (b"", b"sw4")]
     leases = [lease_at(*map(typed, ids)) | {"hostname": "office"} for ids in ports]
