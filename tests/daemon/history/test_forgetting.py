@@ -1,5 +1,6 @@
 """Once the history's retention time has passed, a departed device is in no list, and its name is in no store."""
 
+import logging
 import random
 import sqlite3
 from contextlib import ExitStack, closing
@@ -93,6 +94,27 @@ def test_turning_the_history_off_forgets_at_once_and_for_good(monkeypatch):
     lan.start(0, 1)
     assert listing(lan) == naming(lan) == []
     assert [lan.nodes[0].inspect.record(lan.held[device]) is not None for device in (2, 3)] == [True, False]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("history_s", "wait_s"), [(0, 1), (KEPT_S, KEPT_S * 1.2)])
+def test_the_recent_events_name_no_forgotten_device(history_s, wait_s):
+    lan = visited(1)
+    host = Host(lan, 0)
+
+    def numbers(**arguments):
+        return [each["seq"] for each in host.ask("events", **arguments)["events"]]
+
+    for field in ("block", "mac", "duid", "device"):
+        host.recent.add(logging.INFO, "event", {field: mac(1).hex(":")})
+    lan.run_for(1)
+    assert numbers() == [1, 2, 3, 4]
+    lan.reconfigure(history_s=history_s)
+    lan.run_for(wait_s)
+    lan.reconfigure(history_s=100 * KEPT_S)
+    lan.run_for(1)
+    host.recent.add(logging.INFO, "lease-granted", {"mac": mac(2).hex(":")})
+    assert (numbers(), numbers(limit=2), numbers(after=1, limit=1)) == ([1, 5], [1, 5], [5])
 
 
 def test_a_lease_that_a_missing_server_may_have_renewed_is_not_forgotten():
