@@ -4,15 +4,18 @@ import json
 import random
 import tomllib
 from collections import Counter
-from itertools import combinations
+from itertools import combinations, permutations
 
 import pytest
 
 from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.shared_config.order import rebased
 from ddhcp.settings.value_types import toml
 from support.cluster import PHONE, POLICY, PRINTER, Cluster, pass_time
 
-KINDS = {"class": "name", "subnet": "network"}
+KINDS = {"class": "name", "subnet": "network", "reservation": "mac"}
+NAMES = {"class": "c{}", "subnet": "10.0.{}.0/24", "reservation": "02:00:00:00:03:{:02x}"}
+TAG = "server-name"  # a field that no random edit changes, by which the test knows an entry under any name
 
 
 @pytest.fixture
@@ -58,6 +61,63 @@ def draft(cluster, base, theirs, mine):
 def test_a_draft_keeps_the_order_of_somebody_else(cluster, theirs, mine, expected, is_named):
     answer = draft(cluster, classes(*"bcd"), classes(*theirs), classes(*mine))
     assert ("".join(names(cluster)), "order too" in str(answer["warnings"])) == (expected, is_named)
+
+
+@pytest.mark.slow
+def test_of_two_moves_that_clash_the_draft_wins_and_says_so(cluster):
+    answer = draft(cluster, classes(*"abcde"), classes(*"baced"), classes(*"acbde"))
+    assert "".join(names(cluster)) == "acbed"
+    assert answer["warnings"] == ["this replaces somebody else's change to the class order"]
+
+
+@pytest.mark.slow
+def test_every_move_of_a_draft_holds_whatever_somebody_else_has_moved():
+    base = list("abcd")
+    for mine in permutations(base):
+        moves = set(combinations(mine, 2)) - set(combinations(base, 2))
+        for theirs in permutations(base):
+            assert moves <= set(combinations(rebased(mine, base, theirs), 2)), (mine, theirs)
+
+
+def host(mac, fields):
+    return f'[[reservation]]\nmac = "{mac}"\n{fields}\n'
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("address", ["10.0.0.9", "fd00::9"])
+def test_a_new_mac_address_brings_back_no_deleted_reservation(cluster, address):
+    subnet = '[[subnet]]\nnetwork = "fd00::/64"\n'
+    base, mine = (subnet + host(mac, f'address = "{address}"') for mac in (PRINTER, PHONE))
+    answer = draft(cluster, base, subnet, mine)
+    assert (keys(answer), len(answer["warnings"])) == ([], 1)
+    assert f"deleted or renamed reservation {PRINTER}" in answer["warnings"][0]
+
+
+@pytest.mark.slow
+def test_a_new_mac_address_keeps_the_change_of_somebody_else(cluster):
+    address = 'address = "10.0.0.9"'
+    answer = draft(cluster, host(PRINTER, address), host(PRINTER, f'{address}\nhostname = "h"'), host(PHONE, address))
+    assert shown(cluster)["reservation"] == [{"mac": PHONE, "address": "10.0.0.9", "hostname": "h"}]
+    assert answer["warnings"] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("theirs", "mine", "is_named"),
+    [
+        ("b", "ax b", True),
+        ("ax b", "b", True),
+        ("b a", "ax b", True),
+        ("ax b", "b a", True),
+        ("a b", "ax b", False),
+        ("ax b", "ax b", False),
+        ("b", "x b", False),
+    ],
+)
+def test_a_draft_names_an_entry_that_may_be_a_deleted_or_moved_one_under_a_new_name(cluster, theirs, mine, is_named):
+    texts = (classes(*each.split(), ax="lease-time = 100") for each in ("a b", theirs, mine))
+    warnings = draft(cluster, *texts)["warnings"]
+    assert ["class a" in each and "class ax" in each for each in warnings] == [True] * is_named
 
 
 def test_a_draft_brings_back_no_deleted_entry_and_follows_a_renamed_one(cluster):
@@ -166,7 +226,7 @@ def test_a_device_with_a_reservation_takes_another_over(cluster, command, argume
 
 
 def entries_of(text):
-    """Return the subnets and classes of a text by key, in order."""
+    """Return the subnets, classes and reservations of a text by key, in order."""
     tables = tomllib.loads(text)
     return {f"{kind} {each[field]}": each for kind, field in KINDS.items() for each in tables.get(kind, ())}
 
@@ -185,21 +245,32 @@ def of_kind(entries, kind):
 class Edit:
     """One random edit of the configuration that a person sees, as the request that a form, text or command sends."""
 
-    def __init__(self, rng, seen, numbers):
+    def __init__(self, rng, seen, numbers, rival=None):
+        """An edit tends to do the same as its ``rival``, or to concern the same entry."""
         self.seen = entries_of(seen["toml"])
-        self.kind = kind = rng.choice(list(KINDS))
+        self.kind = kind = rival.kind if rival and rng.random() < 0.9 else rng.choice(list(KINDS))
         order = of_kind(self.seen, kind)
-        self.action = action = rng.choice(["add", "add", "change", "remove", "move", "rename"]) if order else "add"
+        is_ordered = kind != "reservation"
+        actions = ["add", "change", "remove", "rename", "rename and change"] + ["move"] * 3 * is_ordered
+        if rival and rival.action == "move" and is_ordered:
+            actions += ["move"] * 6
+        self.action = action = rng.choice(actions) if len(order) > 2 else "add"
         number = numbers.pop()
-        name = f"c{number}" if kind == "class" else f"10.0.{number}.0/24"
+        name = NAMES[kind].format(number)
         key = "" if action == "add" else rng.choice(order)
+        if key and rival and rival.former_key in order and action != "move" and rng.random() < 0.8:
+            key = rival.former_key
+        self.former_key = key
+        change = {rng.choice(["lease-time", "boot-file"]): f"{100 + number}m"}
         values = {
-            "add": {KINDS[kind]: name, "lease-time": f"{100 + number}m"},
-            "change": {rng.choice(["lease-time", "boot-file"]): f"{100 + number}m"},
+            "add": {KINDS[kind]: name, TAG: f"tag{number}"},
+            "change": change,
             "rename": {KINDS[kind]: name},
+            "rename and change": {KINDS[kind]: name} | change,
         }.get(action, {})
-        is_placed = action == "move" or (action == "add" and rng.random() < 0.5)
-        position = rng.randrange(len(order) + (action == "add")) if is_placed else None
+        is_placed = action == "move" or (action == "add" and is_ordered and rng.random() < 0.5)
+        places = [at for at in range(len(order) + (action == "add")) if not key or at != order.index(key)]
+        position = rng.choice(places) if is_placed else None
         self.may_move = is_placed
         table = self.seen.get(key, {}) | values
         self.key = f"{kind} {table[KINDS[kind]]}"
@@ -211,10 +282,13 @@ class Edit:
         self.is_text = rng.random() < 0.6
         if self.is_text:
             self.request = "config-apply", {"toml": text_of(self.wanted), "edited_from": seen["toml"], "prune": True}
+        elif action == "remove" and kind == "reservation":
+            self.request = "set-entry", {"form": kind, "key": key, "remove": True}
         elif action == "remove":
             self.request = "config-remove", {"keys": [key]}
         elif action in ("add", "change") and not is_placed and rng.random() < 0.5:
-            self.request = "config-merge", {"toml": text_of({self.key: {KINDS[kind]: table[KINDS[kind]]} | values})}
+            fragment = {field: table[field] for field in (KINDS[kind], TAG, *values)}
+            self.request = "config-merge", {"toml": text_of({self.key: fragment})}
         else:
             self.request = "set-entry", {"form": kind, "key": key, "values": values, "position": position}
 
@@ -230,32 +304,51 @@ def as_reviewed(before, review):
         former = [x for x in before if rows.get(x, True) is None and before[x] | {name: fields.get(name)} == fields]
         result = {key if x in former else x: y for x, y in result.items()} | {key: fields}
     result = {key: fields for key, fields in result.items() if rows.get(key, True) is not None}
+    rows["order reservation"] = sorted(of_kind(result, "reservation"))
     return [(key, result[key]) for kind in KINDS for key in rows.get(f"order {kind}") or of_kind(result, kind)]
 
 
-def lost_changes(base, theirs, result):
-    """Yield what a draft has undone of the changes that have made ``theirs`` of ``base``."""
-    yield from (key for key in base.keys() - theirs.keys() if key in result)
-    for key, fields in theirs.items():
-        renamed = (base[x] for x in base.keys() - theirs.keys() if base[x]["lease-time"] == fields["lease-time"])
-        former = base.get(key) or next(renamed, {})
-        changed = {name: value for name, value in fields.items() if former.get(name) != value}
-        if changed and not any(changed.items() <= each.items() for each in result.values()):
-            yield key
-    for pair in set(combinations(theirs, 2)) - set(combinations(base, 2)):
-        if pair[::-1] in combinations(result, 2):
-            yield "order"
+def new_pairs(base, wanted):
+    """Return the pairs of subnets or classes whose order an addition or a move has decided."""
+    tags = {fields[TAG] for fields in base.values()}
+    not_renamed = [key for key, fields in wanted.items() if key in base or fields[TAG] not in tags]
+    pairs = set(combinations(not_renamed, 2)) - set(combinations(base, 2))
+    return {pair for pair in pairs if not of_kind(pair, "reservation")}
 
 
-@pytest.mark.first_case_quick
-@pytest.mark.parametrize(("seed", "rounds"), [(0, 2), (1, 25)])
+def lost_changes(base, wanted, result):
+    """Yield each change from ``base`` to ``wanted`` that ``result`` lacks, as the words of which one would name it."""
+    old, new, final = ({fields[TAG]: fields for fields in each.values()} for each in (base, wanted, result))
+
+    def keys_with(*tags):
+        return {key for each in (base, wanted, result) for key, fields in each.items() if fields[TAG] in tags}
+
+    yield from (keys_with(tag) for tag in old.keys() - new.keys() if tag in final)
+    for tag, fields in new.items():
+        if not fields.items() - old.get(tag, {}).items() <= final.get(tag, {}).items():
+            yield keys_with(tag)
+    for kind in ("class", "subnet"):
+        was, asked, got = ([each[key][TAG] for key in of_kind(each, kind)] for each in (base, wanted, result))
+        for first, second in set(combinations(was, 2)) & set(combinations(got, 2)):
+            if (second, first) in combinations(asked, 2):
+                yield {f"change to the {kind} order", *keys_with(first, second)}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "rounds"), [(2, 40)])
 def test_each_applied_result_equals_its_review_and_loses_nothing_unnamed(cluster, seed, rounds):
     rng = random.Random(seed)
-    numbers = rng.sample(range(1, 250), 2 * rounds)
+    numbers = rng.sample(range(100, 250), 2 * rounds)  # of one length, so that no name is part of another
     outcomes = Counter()
     for _ in range(rounds):
         seen = cluster.run(0, "config-show")
-        for edit in (Edit(rng, seen, numbers), Edit(rng, seen, numbers)):
+        entries = entries_of(seen["toml"])
+        by_tag = {fields[TAG]: key for key, fields in entries.items()}
+        if len(by_tag) < len(entries):  # both have renamed and changed one entry, which now exists twice
+            cluster.run(0, "config-apply", toml=text_of({key: entries[key] for key in by_tag.values()}), prune=True)
+            seen = cluster.run(0, "config-show")
+        first = Edit(rng, seen, numbers)
+        for edit in (first, Edit(rng, seen, numbers, first)):
             command, arguments = edit.request
             node = rng.randrange(2)
             before = entries_of(cluster.run(node, "config-show")["toml"])
@@ -271,10 +364,15 @@ def test_each_applied_result_equals_its_review_and_loses_nothing_unnamed(cluster
             assert answer["changes"] == review["changes"], story
             if review["changes"]:
                 assert cluster.run(node, "config-log")["log"][0]["changes"] == review["changes"], story
-            assert edit.may_move or not any(key.startswith("order") for key in keys(review)), story
-            if before == edit.seen and list(before) == list(edit.seen):
+            may_move = edit.may_move or edit.action == "rename and change"  # which is shown as a new entry
+            assert may_move or not any(key.startswith("order") for key in keys(review)), story
+            if before == edit.seen and list(before) == list(edit.seen) and edit.kind != "reservation":
                 assert of_kind(after, edit.kind) == of_kind(edit.wanted, edit.kind), story
-            for lost in lost_changes(edit.seen, before, after) if edit.is_text else ():
-                assert any("somebody else" in each and lost in each for each in review["warnings"]), story
+            if edit.is_text:
+                notes = [each for each in review["warnings"] if "somebody else" in each]
+                for words in (*lost_changes(edit.seen, before, after), *lost_changes(edit.seen, edit.wanted, after)):
+                    assert any(word in each for word in words for each in notes), story
+                if any(pair[::-1] in combinations(after, 2) for pair in new_pairs(edit.seen, before)):
+                    assert any("order" in each for each in notes), story
             outcomes["applied"] += 1
     assert set(outcomes) <= {"applied", "not-found"}

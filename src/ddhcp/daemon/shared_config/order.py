@@ -8,6 +8,7 @@ combines orders therefore works on the resulting sequence of keys.
 import json
 from collections.abc import Container, Iterable, Sequence
 from difflib import SequenceMatcher
+from itertools import accumulate
 from typing import Final
 
 from ...settings import Entries, dhcp
@@ -78,9 +79,37 @@ def rebased(edited: Sequence[str], base: Sequence[str], current: Sequence[str]) 
     """Return the ``current`` order with the additions and moves that have made ``edited`` of ``base``.
 
     Such a key stays beside its neighbour, of those that nobody has moved. A key that was added at the end comes last.
+    Where that would undo a move, the stretch concerned gets the ``edited`` order.
     """
     if _among(current, set(edited)) == list(edited):
         return list(current)
+    result = _beside_neighbours(edited, base, current)
+    if undone := undone_moves(base, edited, result):
+        places = [at for at, key in enumerate(result) if key in undone]
+        stretch = set(result[places[0] : places[-1] + 1]) & set(edited)
+        in_order = iter(_among(edited, stretch))
+        return [next(in_order) if key in stretch else key for key in result]
+    return result
+
+
+def undone_moves(base: Sequence[str], moved: Sequence[str], result: Sequence[str]) -> set[str]:
+    """Return the keys of all pairs that have changed places from ``base`` to ``moved``, but not in ``result``."""
+    # Sets of keys are bit masks here, since thousands of subnets make millions of pairs.
+    bits = {key: 1 << at for at, key in enumerate(set(base) & set(moved) & set(result))}
+
+    def leading_up_to(order: Sequence[str]) -> dict[str, int]:
+        keys = _among(order, bits)
+        return dict(zip(keys, accumulate(bits[key] for key in keys), strict=True))
+
+    old, new, final = map(leading_up_to, (base, moved, result))
+    undone = 0
+    for key, bit in bits.items():
+        if fallen_behind := new[key] & ~old[key] & ~final[key]:
+            undone |= fallen_behind | bit
+    return {key for key, bit in bits.items() if undone & bit}
+
+
+def _beside_neighbours(edited: Sequence[str], base: Sequence[str], current: Sequence[str]) -> list[str]:
     unmoved = _unmoved(base, edited)
     anchors = unmoved & _unmoved(base, current)
     known = set(base)
