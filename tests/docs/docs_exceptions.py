@@ -136,6 +136,7 @@ RUN_INSTEAD = {
         "second ddhcp rotate-key --force $(ddhcp init --json | field join_token)"
     ),
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
+    "ddhcp-sim --family drain --seeds 300": "ddhcp-sim --family drain --seeds 1",
     "ddhcp-sim --family full --seeds 20 --json /tmp/old": "ddhcp-sim --family full --seeds 2 --json $WORK/old",
     "ddhcp-sim --family full --seeds 20 --compare /tmp/old": "ddhcp-sim --family full --seeds 2 --compare $WORK/old",
     "ddhcp-sim --older ../ddhcp-0.16": "PYTHONPATH= ddhcp-sim --older .",
