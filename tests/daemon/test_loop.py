@@ -12,7 +12,7 @@ import pytest
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.effects import Effect, ForgetLease, Log, Stopped, StoreEffect
+from ddhcp.core.effects import Effect, ForgetLease, KeepPast, Log, Stopped, StoreEffect
 from ddhcp.core.policy import Policy
 from ddhcp.daemon.hooks.runner import Hooks
 from ddhcp.daemon.logs.event_log import EventLog
@@ -95,7 +95,7 @@ def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> N
     assert "recovered" in text
     assert text.count("server-link-down") == 1
     loop.close()
-    assert store.rows == [ForgetLease(7)]
+    assert [row for row in store.rows if not isinstance(row, KeepPast)] == [ForgetLease(7)]
     assert store.is_closed
 
 
