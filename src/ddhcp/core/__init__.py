@@ -33,6 +33,8 @@ Each of these questions has one owner:
 * which server has served a client: ``Inspection.server_of``
 * how a lease ends: ``Ending`` in ``state/ending.py``, with its transitions in ``bindings/expiry_agreement.py``
 * how long an expired binding waits for its client: ``bindings/late_ends.py``
+* when a lease's last ACK was, for the history: ``bindings/periods.py``
+* when a departed device is forgotten: ``bindings/forgetting.py``
 * whether a grant came after a release: ``bindings/grant_order.py``
 * whether a peer has missed an edit: ``authority/edits.py``
 * what a lost server may have granted: ``authority/losses.py``, in the ledger
@@ -46,6 +48,7 @@ Each of these questions has one owner:
 * which client may have an address: ``Eligibility.refusal``
 * whether a probe's answer is a stand-in's: ``ArpProbes.is_stand_in``
 * which free address goes last: ``state/ranks.py``
+* how urgent a waiting message is: ``triage.py`` in ``clients/admission`` and ``clients/dhcp6``
 * ACK, NAK or silence: ``clients/handlers/request.py``
 
 Recurring words (see also ``docs/reference/glossary.md``):
