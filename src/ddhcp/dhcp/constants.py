@@ -5,6 +5,18 @@ from typing import Final
 SERVER_PORT: Final = 67
 CLIENT_PORT: Final = 68
 
+# Offsets in a message (RFC 2131 2), for code that reads or patches one without decoding it.
+XID_AT: Final = 4
+SECS_AT: Final = 8
+FLAGS_AT: Final = 10
+CIADDR_AT: Final = 12
+GIADDR_AT: Final = 24
+CHADDR_AT: Final = 28
+SNAME_AT: Final = 44
+FILE_AT: Final = 108
+COOKIE_AT: Final = 236
+OPTIONS_AT: Final = 240
+
 # Message types: RFC 2132 9.6; 9 is RFC 3203, 10 to 13 RFC 4388 6.1.
 DISCOVER: Final = 1
 OFFER: Final = 2

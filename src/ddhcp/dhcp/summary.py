@@ -2,9 +2,8 @@
 
 from typing import Final
 
-from .constants import OPT_CLIENT_ID, OPT_END, OPT_MESSAGE_TYPE, OPT_PAD, OPT_SERVER_ID
+from .constants import OPT_CLIENT_ID, OPT_END, OPT_MESSAGE_TYPE, OPT_PAD, OPT_SERVER_ID, OPTIONS_AT
 
-_OPTIONS_AT: Final = 240  # RFC 2131 3
 _MAX_OPTIONS: Final = 64  # the most that are examined
 
 
@@ -13,7 +12,7 @@ def summarise(data: bytes) -> tuple[int, bytes, bool]:
     kind = 0
     client_id = b""
     names_server = False
-    at = _OPTIONS_AT
+    at = OPTIONS_AT
     last = len(data) - 3  # where the last option with a value can begin
     for _ in range(_MAX_OPTIONS):
         if at > last:

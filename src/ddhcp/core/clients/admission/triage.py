@@ -5,8 +5,6 @@ the one before. A message about a running lease replaces only its own repetition
 could displace a renewal.
 """
 
-from typing import Final
-
 from ....dhcp import constants as c
 from ....dhcp import read_u32
 from ....dhcp.keys import NO_CHADDR
@@ -21,13 +19,6 @@ from ..subnets.client_policy import PolicyResolver
 from .load_balancing import LoadBalancer
 from .relay_filter import RelayFilter
 
-_SECS_AT: Final = 8  # offsets in a DHCP message (RFC 2131 2)
-_FLAGS_AT: Final = 10
-CIADDR_AT: Final = 12
-_GIADDR_AT: Final = 24
-CHADDR_AT: Final = 28
-_SNAME_AT: Final = 44
-
 
 class Triage(Component):
     """Finds the place of a datagram in the queues of an overloaded server."""
@@ -41,15 +32,15 @@ class Triage(Component):
     def place_of(self, event: DhcpReceived, now: float) -> Place:
         """Return the place of any datagram from a client link."""
         data = event.data
-        if len(data) < _SNAME_AT:
+        if len(data) < c.SNAME_AT:
             return NEW, b"", b""
-        chaddr = data[CHADDR_AT:_SNAME_AT]
-        ciaddr = Address(read_u32(data, CIADDR_AT))
+        chaddr = data[c.CHADDR_AT : c.SNAME_AT]
+        ciaddr = Address(read_u32(data, c.CIADDR_AT))
         if ciaddr:
-            machine = data[CIADDR_AT : CIADDR_AT + 4] + chaddr  # a forger must know both to fill its places
+            machine = data[c.CIADDR_AT : c.CIADDR_AT + 4] + chaddr  # a forger must know both to fill its places
             return self._priority_of_holder(chaddr, ciaddr), machine, _without_secs(data)
         kind, client_id, names_server = summarise(data)
-        giaddr = Address(read_u32(data, _GIADDR_AT))
+        giaddr = Address(read_u32(data, c.GIADDR_AT))
         scopes = self._scopes(event.link, giaddr)
         is_known = False
         for scope in scopes:
@@ -62,7 +53,7 @@ class Triage(Component):
                 priority = ELSEWHERE if is_known else PARTNERS
         elif names_server and (is_known or self._has_offer(chaddr, scopes, now)):
             priority = SELECTING
-        return priority, chaddr, data[_GIADDR_AT:CHADDR_AT] + client_id  # a router may ask behind several relays
+        return priority, chaddr, data[c.GIADDR_AT : c.CHADDR_AT] + client_id  # a router may ask behind several relays
 
     def _priority_of_holder(self, chaddr: bytes, address: Address) -> int:
         """Return the priority of a message from a client that says that it has ``address``."""
@@ -92,4 +83,4 @@ class Triage(Component):
 
 
 def _without_secs(data: bytes) -> bytes:
-    return data[:_SECS_AT] + data[_FLAGS_AT:]
+    return data[: c.SECS_AT] + data[c.FLAGS_AT :]
