@@ -1,5 +1,7 @@
 """Every path to an address applies the same checks, at a single server and in a pair."""
 
+from dataclasses import replace
+
 import pytest
 
 from ddhcp.core.policy import Network, Policy, Reservation, Subnet
@@ -39,6 +41,26 @@ def test_a_released_address_that_nobody_uses_goes_to_a_client_that_asks_for_it(s
     lan, held = released(servers, way)
     lan.release(held)
     assert lan.kinds(c.REQUEST, FORGER, o50=held, **way) == {c.ACK}
+
+
+@on_link_and_relayed
+@pytest.mark.parametrize(("servers", "at"), [(1, 0), (2, 0), (2, 1)])
+@pytest.mark.parametrize(("users", "answer"), [((), c.ACK), ((9,), c.NAK)], ids=["unused", "static-host"])
+def test_the_former_address_of_a_rebooting_client_is_probed(servers, at, way, users, answer):
+    lan, held = released(servers, way)
+    lan.run_for(60)
+    lan.users.update((held, user) for user in users)
+    assert lan.kinds(c.REQUEST, VICTIM, at, o50=held, **way) == {answer}
+    assert (lan.join(VICTIM, wish=held, **way) == held) is (answer == c.ACK)
+
+
+def test_behind_a_relay_a_rebooting_host_may_answer_for_its_reserved_address():
+    reserved = RELAY + 9
+    lan = WatchedLan(1, policy=replace(BEHIND_RELAY, reservations=(Reservation((mac(1),), address=reserved),)))
+    assert lan.join(1, giaddr=RELAY) == reserved
+    lan.tell(c.RELEASE, 1, ciaddr=reserved, giaddr=RELAY)
+    lan.users[reserved] = 1
+    assert lan.kinds(c.REQUEST, 1, o50=reserved, giaddr=RELAY) == {c.ACK}
 
 
 @pytest.mark.parametrize("at", [0, 1])
