@@ -134,8 +134,8 @@ def test_the_printed_command_accepts_one_server_after_another_in_both_families(l
 @pytest.mark.slow
 def test_each_place_of_a_server_is_named(lived_in):
     win(lived_in, newcomer(1))
-    win(lived_in, newcomer(2, ANNEX))
-    assert f"/24 behind the relay {ANNEX}1" in findings(lived_in)[0]["summary"]
+    win(lived_in, newcomer(2, ANNEX), address="192.168.4.99")  # the relay's second subnet
+    assert f"in {ANNEX}0/24 behind the relay {ANNEX}1" in findings(lived_in)[0]["summary"]
     assert "heard on client0" in findings(lived_in)[0]["summary"]
     client = lived_in.client(kinds=[NA], relays=[Relay(0, address6("2001:db8:1::fe"), 1)])
     client.server_id = bytes.fromhex("0003000102005e1000fe")
