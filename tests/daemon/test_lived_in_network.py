@@ -5,6 +5,7 @@ from itertools import count, takewhile
 
 import pytest
 
+from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6.constants import SOLICIT
 from ddhcp.settings import parse
 from ddhcp.sim.disk import Disk
@@ -18,6 +19,7 @@ from support.lived_in.network import (
     SERVERS,
     newcomer,
 )
+from support.lived_in.residents import Residents
 from support.lived_in.virtual import LivedInLan, lived_in
 
 __all__ = ["lived_in"]
@@ -264,3 +266,24 @@ def test_a_boot_server_inside_a_range_is_not_leased(lived_in: LivedInLan, settin
     lived_in.servers[0].ask("config-apply", toml=f'{setting} = "{server}"', merge=True)
     fill(lived_in)
     assert free_at_home(lived_in) == [server]
+
+
+@pytest.mark.slow
+def test_a_device_that_is_replugged_on_a_full_link_frees_the_address_of_its_first_port(lived_in):
+    residents = lived_in.residents
+    till = residents.devices["till"]
+    residents.release(till)
+    lived_in.pass_time(30)
+
+    def plug(device, port):
+        def at_port(device, message, to):
+            message.options[c.OPT_RELAY_AGENT] = bytes((c.RELAY_CIRCUIT_ID, len(port))) + port
+            return lived_in.deliver(device, message, to)
+
+        return Residents(at_port).boot(device, attempts=1)
+
+    laptop = newcomer(1, ANNEX)
+    assert plug(laptop, b"port22") == till.reserved
+    assert plug(laptop, b"port9").startswith("192.168.4.")
+    lived_in.pass_time(2)
+    assert plug(newcomer(2, ANNEX), b"port22") == till.reserved

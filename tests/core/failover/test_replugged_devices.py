@@ -8,7 +8,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet
+from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Reservation, Subnet
 from ddhcp.core.state.blocks import TRANSIT_S
 from ddhcp.dhcp import constants as c
 from support.repetitions import repeated_after
@@ -23,9 +23,17 @@ PLAIN_PORT = 3
 PORTS = (*RESERVED, PLAIN_PORT, 4)
 LAPTOP = 1
 PRINTER = 2
+DESKTOP = 3
 SUBNET = Subnet(Network(FAR, 24), ranges=(AddressRange(FAR + 64, FAR + 95),), relays=(Network(RELAY, 32),))
 HOSTS = tuple(Reservation(circuit_ids=(b"port%d" % port,), address=address) for port, address in RESERVED.items())
 POLICY = Policy(subnets=(SUBNET,), reservations=HOSTS)
+# On these links, the plain ports' addresses come from another scope than the reserved ones.
+OVERFLOW = Subnet(Network(FAR + 256, 24), ranges=(AddressRange(FAR + 320, FAR + 351),), relays=SUBNET.relays)
+FULL = replace(SUBNET, ranges=(AddressRange(FAR + 64, FAR + 64),))  # once the desktop has joined
+IN_OVERFLOW = replace(POLICY, subnets=(FULL, OVERFLOW))
+PHONES = ClientClass("phones", mac_prefixes=(mac(LAPTOP)[:3],), ranges=(AddressRange(FAR + 128, FAR + 159),))
+IN_CLASS = replace(POLICY, classes=(PHONES,))
+on_each_link = pytest.mark.parametrize("policy", [POLICY, IN_OVERFLOW, IN_CLASS], ids=["plain", "overflow", "class"])
 SETTINGS = {"pool": Pool(0x0A000080, 28, 8), "lease_time_s": 3600}
 
 
@@ -36,7 +44,10 @@ def at_port(port):
 def plugged_in(policy=POLICY):
     """Return a pair, and the laptop's former dynamic address, after the laptop has just got the first port's."""
     lan = WatchedLan(policy=policy, **SETTINGS)
+    assert lan.join(DESKTOP, **at_port(4))
+    lan.run_for(60)
     dynamic = lan.join(LAPTOP, **at_port(PLAIN_PORT))
+    assert dynamic
     lan.run_for(60)
     assert lan.join(LAPTOP, **at_port(1)) == RESERVED[1]
     lan.release(RESERVED[1])
@@ -47,11 +58,29 @@ def is_free(lan):
     return lan.join(PRINTER, **at_port(1)) == RESERVED[1]
 
 
+@on_each_link
 @pytest.mark.parametrize("at", [0, 1])  # one of the two forwards the request for the laptop's former address
-def test_the_next_device_gets_the_address_of_the_port(at):
-    lan, dynamic = plugged_in()
+def test_the_next_device_gets_the_address_of_the_port(policy, at):
+    lan, dynamic = plugged_in(policy)
     assert lan.join(LAPTOP, at, wish=dynamic, **at_port(PLAIN_PORT)) == dynamic
     assert is_free(lan)
+
+
+def test_the_address_of_the_former_port_does_not_tie_a_device_to_a_full_subnet():
+    lan = WatchedLan(1, policy=IN_OVERFLOW, **SETTINGS)
+    assert lan.join(DESKTOP, **at_port(4)) in FULL.network
+    assert lan.join(LAPTOP, **at_port(1)) == RESERVED[1]
+    lan.release(RESERVED[1])
+    assert lan.join(LAPTOP, **at_port(PLAIN_PORT)) in OVERFLOW.network
+    assert is_free(lan)
+
+
+def test_a_device_on_a_trunk_keeps_its_ports_address_when_it_asks_on_another_link():
+    relay = OVERFLOW.network.prefix + 1
+    other_link = replace(OVERFLOW, relays=(Network(relay, 32),))
+    lan, _ = plugged_in(replace(POLICY, subnets=(SUBNET, other_link)))
+    assert lan.join(LAPTOP, **at_port(PLAIN_PORT) | {"giaddr": relay}) in other_link.network
+    assert not is_free(lan)
 
 
 def test_also_if_the_new_address_is_offered_twice():
@@ -63,9 +92,10 @@ def test_also_if_the_new_address_is_offered_twice():
     assert is_free(lan)
 
 
+@on_each_link
 @pytest.mark.parametrize("field", ["o50", "ciaddr"])
-def test_a_late_request_from_the_former_port_frees_nothing(field):
-    lan, dynamic = plugged_in()
+def test_a_late_request_from_the_former_port_frees_nothing(policy, field):
+    lan, dynamic = plugged_in(policy)
     assert lan.kinds(c.REQUEST, LAPTOP, **{field: dynamic}, **at_port(PLAIN_PORT)) == {c.ACK}
     assert not is_free(lan)
 
@@ -83,10 +113,18 @@ def test_a_dynamic_address_is_freed_at_once_for_that_of_a_port():
     assert {node.inspect.record(dynamic).state for node in lan.nodes} == {"released"}
 
 
-def test_a_late_discover_with_rapid_commit_frees_nothing():
-    lan, dynamic = plugged_in(replace(POLICY, rapid_commit=True))
-    at = 1 if lan.nodes[0].inspect.allocator(dynamic) else 0
-    assert lan.kinds(c.DISCOVER, LAPTOP, at, o80=b"", **at_port(PLAIN_PORT)) == {c.ACK}
+@pytest.mark.parametrize("policy", [IN_OVERFLOW, IN_CLASS], ids=["overflow", "class"])
+def test_nor_does_one_that_follows_a_late_discover_from_the_new_port(policy):
+    lan, dynamic = plugged_in(policy)
+    lan.tell(c.DISCOVER, LAPTOP, **at_port(1))
+    assert lan.kinds(c.REQUEST, LAPTOP, o50=dynamic, **at_port(PLAIN_PORT)) == {c.ACK}
+    assert not is_free(lan)
+
+
+@on_each_link
+def test_a_late_discover_with_rapid_commit_frees_nothing(policy):
+    lan, _ = plugged_in(replace(policy, rapid_commit=True))
+    assert any(lan.kinds(c.DISCOVER, LAPTOP, at, o80=b"", **at_port(PLAIN_PORT)) == {c.ACK} for at in (1, 0))
     assert not is_free(lan)
 
 
@@ -118,10 +156,10 @@ class Switch(WatchedLan):
 
     expects_duplicates = True  # a device gives up its address when it is unplugged, though its lease runs
 
-    def __init__(self, seed, servers=2):
+    def __init__(self, seed, policy, servers=2):
         self.devices = [Device(number) for number in (LAPTOP, PRINTER)]
         self.queue = []
-        super().__init__(servers, seed=seed, policy=POLICY, **SETTINGS)
+        super().__init__(servers, seed=seed, policy=policy, **SETTINGS)
         self.plot = random.Random(seed)
 
     def post(self, device, kind, **fields):
@@ -197,9 +235,9 @@ class Switch(WatchedLan):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", repeated_after(2, range(16)))
+@pytest.mark.parametrize("seed", repeated_after(3, range(24)))
 def test_devices_that_are_replugged_at_random_keep_the_addresses_that_they_use(seed):
-    switch = Switch(seed)
+    switch = Switch(seed, (POLICY, IN_OVERFLOW, IN_CLASS)[seed % 3])
     for _ in range(10):
         switch.play()
         assert not switch.unprotected()
