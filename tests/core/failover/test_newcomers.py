@@ -1,5 +1,7 @@
 """A server that joins while another is missing leaves alone what that one may have claimed unheard."""
 
+from dataclasses import replace
+
 import pytest
 
 from ddhcp.core import events as e
@@ -118,6 +120,25 @@ def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survi
     for client in list(lan.held):
         lan.release(lan.held.pop(client))
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("near", [0, 1])
+def test_a_newcomer_gets_no_block_of_the_far_side_before_a_split_shows_after_a_power_cut(near):
+    lan, far = VirtualLan(pool=Pool(0x0A000080, 26, 2)), 1 - near
+    arbitration = lan.nodes[far]._components.arbitration
+    share = {index for index in range(32) if arbitration.sharer(index, lan.now) == lan.addresses[far]}
+    lan.cut = lambda sender, receiver: far in (sender, receiver)
+    lan.join()
+    lan.feed(NEW, e.Reconfigure(replace(lan.nodes[NEW].config, spare_leases=64)))
+    lan.stopped.update(lan.running())
+    lan.run_for(86400)
+    lan.restart(NEW)
+    lan.restart(near)
+    lan.run_for(20)
+    owned = lan.nodes[NEW].own_blocks(lan.now)
+    assert owned
+    assert not owned & share
 
 
 @pytest.mark.slow
