@@ -97,6 +97,20 @@ def test_newcomers_hide_no_share_of_the_far_side(claimant):
 # --- one-way links, and ddhcpd in a node's place ----------------------------------------------------
 
 
+@pytest.mark.parametrize("reboots", [False, True])
+def test_a_newcomer_leaves_its_share_to_a_node_that_is_heard_but_does_not_hear(reboots):
+    mesh = VirtualMesh(2, replace(CONFIG, pool=Pool(POOL.prefix, 27, 1)))
+    mesh.cut = lambda sender, receiver: receiver == 1 and sender != 1
+    join(mesh)
+    mesh.run_for(LONG_S)
+    if reboots:
+        mesh.restart(2)
+    mesh.feed(2, e.Reconfigure(replace(mesh.nodes[2].config, spare_leases=64)))
+    mesh.run_for(20)
+    owned = mesh.nodes[2].own_blocks(mesh.now)
+    assert {sharers(mesh, 1)[index] for index in owned} == {0}
+
+
 @pytest.mark.first_case_quick
 @pytest.mark.parametrize("prefix_len", [28, 27], ids=["scarce", "roomy"])
 def test_a_node_that_reboots_unheard_leaves_its_peers_their_shares(prefix_len):
