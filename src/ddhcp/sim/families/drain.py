@@ -95,7 +95,7 @@ class _Story:
     """Draws the faults of one story. It knows which machines run, and where the residents are.
 
     No protocol can help a side on which only newcomers run, so such a side is never drawn. Nor is a running node
-    retired.
+    retired or declared down.
     """
 
     def __init__(self, setup: Setup, rng: random.Random) -> None:
@@ -252,11 +252,12 @@ class _Story:
         return node
 
     def _die_and_retire(self, is_far: bool) -> None:
-        """Let a node die, and the operator retire it on either side."""
+        """Let a node die, and the operator retire it or declare it down, on either side."""
         dead = self._die(is_far)
         if dead is not None:
             self._pause(PAUSES)
-            self._add(kinds.RETIRE, [dead, self._rng.choice(self._running)])
+            operated = self._rng.choice(self._running)
+            self._add(self._rng.choice((kinds.RETIRE, kinds.PEER_DOWN)), [dead, operated])
 
     def _fade(self, is_far: bool) -> None:
         """Let a node's link work in one direction for a while, in which the node may reboot."""
