@@ -261,6 +261,18 @@ def test_a_survivor_that_gets_the_time_late_serves_again_after_a_claims_lifetime
     assert device.number in mesh.held()
 
 
+def test_an_unheard_node_that_gets_the_time_late_regains_its_block_after_a_claims_lifetime():
+    mesh = VirtualMesh(2, CONFIG)
+    mesh.run_for(30)
+    mesh.cut = lambda sender, receiver: sender == 0
+    spare = mesh.nodes[0].own_blocks(mesh.now)
+    mesh.feed(0, e.ClockStoodStill(2 * HOUR_S))
+    mesh.run_for(LEASE_S)
+    assert not spare & mesh.nodes[0].own_blocks(mesh.now)
+    mesh.run_for(LONG_S)
+    assert spare & mesh.nodes[0].own_blocks(mesh.now)
+
+
 def test_days_in_which_all_nodes_are_off_do_not_count_towards_the_week():
     mesh = VirtualMesh(2, CONFIG)
     mesh.run_for(30)
