@@ -97,18 +97,19 @@ def test_newcomers_hide_no_share_of_the_far_side(claimant):
 # --- one-way links, and ddhcpd in a node's place ----------------------------------------------------
 
 
-@pytest.mark.parametrize("reboots", [False, True])
-def test_a_newcomer_leaves_its_share_to_a_node_that_is_heard_but_does_not_hear(reboots):
-    mesh = VirtualMesh(2, replace(CONFIG, pool=Pool(POOL.prefix, 27, 1)))
-    mesh.cut = lambda sender, receiver: receiver == 1 and sender != 1
+@pytest.mark.parametrize(("nodes", "reboots"), [(2, False), (2, True), pytest.param(9, False, marks=pytest.mark.slow)])
+def test_a_newcomer_leaves_their_shares_to_nodes_that_are_heard_but_do_not_hear(nodes, reboots):
+    mesh = VirtualMesh(nodes, replace(CONFIG, pool=Pool(POOL.prefix, 27, 1)))
+    near = (0, nodes)
+    mesh.cut = lambda sender, receiver: sender in near and receiver not in near
     join(mesh)
     mesh.run_for(LONG_S)
     if reboots:
-        mesh.restart(2)
-    mesh.feed(2, e.Reconfigure(replace(mesh.nodes[2].config, spare_leases=64)))
+        mesh.restart(nodes)
+    mesh.feed(nodes, e.Reconfigure(replace(mesh.nodes[nodes].config, spare_leases=64)))
     mesh.run_for(20)
-    owned = mesh.nodes[2].own_blocks(mesh.now)
-    assert {sharers(mesh, 1)[index] for index in owned} == {0}
+    shares = sharers(mesh, 1)
+    assert {shares[index] for index in mesh.nodes[nodes].own_blocks(mesh.now)} == {0}
 
 
 @pytest.mark.first_case_quick
