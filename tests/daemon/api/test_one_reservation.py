@@ -218,6 +218,19 @@ def test_a_partly_padded_mac_address_in_a_file_loads_and_can_be_removed(server, 
     assert "3c:d9" not in server.ask("config-show")["toml"]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("entry", ['dhcp.deny = ["{}"]', 'reservation = [{{ mac = ["' + OLD + '", "{}"] }}]'])
+def test_a_text_editor_refuses_a_partly_padded_mac_address_unless_it_is_stored(server, entry):
+    def edit(text):
+        server.ask("config-apply", toml=text, source="text", base_version=server.ask("config-show")["version"])
+
+    text = entry.format(TYPO)
+    with pytest.raises(ValueError, match=r"^text:2: .* may lack a digit"):
+        edit(f"\n{text}")
+    server.ask("config-apply", toml=text)
+    edit(f"{text}\ndhcp.lease-time = 900")
+
+
 def test_two_new_reservations_with_one_name_get_a_warning(server):
     hosts = [{"mac": OLD, "name": "Till"}, {"mac": NEW, "name": "till"}]
     (warning,) = server.ask("import-hosts", hosts=hosts, dry_run=True)["warnings"]
