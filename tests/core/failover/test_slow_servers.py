@@ -15,7 +15,7 @@ from ddhcp.daemon.runtime.starvation import Starvation
 from ddhcp.dhcp import constants as c
 from support.ailing_swarm import AilingLan, AilingMesh
 from support.api_host import problems
-from support.virtual_lan import FIRST_SERVER
+from support.virtual_lan import FIRST_SERVER, VirtualLan
 
 FAULTS = {
     "slow disk": lambda machine: setattr(machine, "sync_s", 7),
@@ -67,6 +67,20 @@ def test_a_nearly_frozen_partner_keeps_its_free_addresses_until_it_is_switched_o
     lan.stopped.add(sick)
     assert longest_wait_s(lan.come(30, gap_s=3, then_s=70)) < 70
     assert lan.losses() == 0
+
+
+@pytest.mark.parametrize("is_slow", [False, True])
+def test_a_slow_server_that_is_cut_off_does_not_write_a_renewal_for_the_history_alone(is_slow):
+    lan = VirtualLan(lease_time_s=600, history_s=3600)
+    (client,) = lan.arrive(1, at=0)
+    lan.partition(splits_lan=False)
+    lan.run_for(30)
+    lan.keep_renewing([client], 1, at=0)
+    lan.feed(0, e.Slowness(is_slow))
+    lan.run_for(5)
+    row = lan.disks[0].leases[lan.held[client]]
+    assert lan.keep_renewing([client], 1, at=0)
+    assert (lan.disks[0].leases[lan.held[client]] == row) is is_slow
 
 
 @pytest.mark.slow

@@ -60,10 +60,13 @@ class Periods(Component):
         return False
 
     def is_unrecorded(self, lease: Lease) -> bool:
-        """Return whether a lease's row fails to allow for its last ACK, or allows for more than the slack."""
+        """Return whether a lease's row fails to allow for its last ACK, or allows for more than the slack.
+
+        On a slow or failing disk, the history alone is no reason for a write, since the ACK would wait for that.
+        """
         spare_s = lease.recorded_until - _ack_ends_at(lease)
         is_allowed_for = -ROUNDING_S <= spare_s <= self._context.config.renewal_slack_s + ROUNDING_S
-        return not is_allowed_for and self._knows_ack(lease) and self._context.can_commit
+        return not is_allowed_for and self._knows_ack(lease) and self._context.can_commit and not self._context.is_slow
 
     def note_expired(self, lease: Lease) -> None:
         """Note that a running lease has run out here."""
