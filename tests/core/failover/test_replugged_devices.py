@@ -75,6 +75,14 @@ def test_the_address_of_the_former_port_does_not_tie_a_device_to_a_full_subnet()
     assert is_free(lan)
 
 
+@on_each_link
+@pytest.mark.parametrize("field", ["o50", "ciaddr"])
+def test_a_device_that_asks_for_its_former_address_is_moved_to_that_of_its_new_port(policy, field):
+    lan, dynamic = plugged_in(policy)
+    assert lan.kinds(c.REQUEST, LAPTOP, **{field: dynamic}, **at_port(2)) == {c.NAK}
+    assert lan.join(LAPTOP, **at_port(2)) == RESERVED[2]
+
+
 def test_a_device_on_a_trunk_keeps_its_ports_address_when_it_asks_on_another_link():
     relay = OVERFLOW.network.prefix + 1
     other_link = replace(OVERFLOW, relays=(Network(relay, 32),))
