@@ -328,6 +328,19 @@ def test_without_a_command_the_timer_ends_the_delay(site):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("mishap", ["dead", "stopped"])
+def test_a_deleted_history_is_not_turned_on_behind_a_missing_partner(site, mishap):
+    site.attic.ctl("config", "set", "history=30d")
+    site.suffer(mishap)
+    for retention in ("7d", "0"):
+        site.attic.ctl("config", "set", f"history={retention}")
+    assert "cellar may still have the deleted history" in site.attic.ctl("config", "set", "history=30d", status=2)
+    site.attic.ctl("config", "set", "lease-time=2h")
+    site.attic.ask("retire", node="cellar")
+    site.attic.ctl("config", "set", "history=30d")
+
+
+@pytest.mark.slow
 def test_a_delegated_length_is_not_changed_behind_a_missing_partner(site):
     site.suffer("dead")
     site.attic.ask("config-apply", toml=SITE.replace("1000::/48", "2000::/48").replace("56", "60"), dry_run=True)
