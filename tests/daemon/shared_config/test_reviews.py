@@ -162,6 +162,17 @@ def test_a_move_that_loses_across_a_partition_is_a_conflict(cluster, first, conf
     assert [each["key"] for each in cluster.run(2, "config-status")["conflicts"]] == conflicts
 
 
+def test_a_class_that_is_renamed_on_one_side_of_a_partition_and_edited_on_the_other_keeps_its_place(cluster):
+    cluster.run(0, "config-apply", toml=classes("old", "b"))
+    cluster.isolate(2)
+    cluster.run(2, "config-apply", toml=classes("other", "b"), prune=True)
+    cluster.run(0, "config-set", values={"lease-time": 100})  # so that the next edit is the later one
+    cluster.run(0, "config-merge", toml=classes("old", old="lease-time = 900"))
+    cluster.isolate(None)
+    pass_time(cluster, 40)
+    assert names(cluster) == ["other", "old", "b"]
+
+
 def test_an_export_is_no_change_after_a_device_has_lost_its_first_reservation(cluster):
     cluster.run(0, "config-apply", toml=POLICY)
     cluster.run(0, "unreserve-host", mac=PRINTER, address="10.0.4.9")

@@ -53,7 +53,9 @@ def settled(current: Values, changes: Changes) -> Changes:
         if not wanted:
             result[ORDER + table.name] = None
         elif wanted != keys_of(table, as_stored) or _has_move(keys_of(table, before), wanted):
-            result |= stored(table, wanted)
+            # A former name keeps its place, since an edit on another node may bring it back.
+            former = {new: old for old, new in renames(table, before, after).items()}
+            result |= stored(table, [name for key in wanted for name in (key, former.get(key)) if name])
     return result
 
 
