@@ -225,8 +225,9 @@ def test_a_text_editor_refuses_a_partly_padded_mac_address_unless_it_is_stored(s
         server.ask("config-apply", toml=text, source="text", base_version=server.ask("config-show")["version"])
 
     text = entry.format(TYPO)
-    with pytest.raises(ValueError, match=r"^text:2: .* may lack a digit"):
+    with pytest.raises(ValueError, match=r"^text:2: .* may lack a digit") as refusal:
         edit(f"\n{text}")
+    assert [each["line"] for each in refusal.value.problems] == [2]
     server.ask("config-apply", toml=text)
     edit(f"{text}\ndhcp.lease-time = 900")
 
