@@ -328,14 +328,18 @@ def test_without_a_command_the_timer_ends_the_delay(site):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mishap", ["dead", "stopped"])
+@pytest.mark.parametrize("mishap", ["dead", "stopped", "unnoticed"])
 def test_a_deleted_history_is_not_turned_on_behind_a_missing_partner(site, mishap):
-    site.attic.ctl("config", "set", "history=30d")
-    site.suffer(mishap)
-    for retention in ("7d", "0"):
+    for retention in ("30d", "0", "30d"):
         site.attic.ctl("config", "set", f"history={retention}")
+    if mishap == "unnoticed":
+        site.stopped.add(1)
+    else:
+        site.suffer(mishap)
+    site.attic.ctl("config", "set", "history=0")
     assert "cellar may still have the deleted history" in site.attic.ctl("config", "set", "history=30d", status=2)
     site.attic.ctl("config", "set", "lease-time=2h")
+    site.run_for(60)
     site.attic.ask("retire", node="cellar")
     site.attic.ctl("config", "set", "history=30d")
 
