@@ -162,6 +162,7 @@ def test_a_move_that_loses_across_a_partition_is_a_conflict(cluster, first, conf
     assert [each["key"] for each in cluster.run(2, "config-status")["conflicts"]] == conflicts
 
 
+@pytest.mark.slow
 def test_a_class_that_is_renamed_on_one_side_of_a_partition_and_edited_on_the_other_keeps_its_place(cluster):
     cluster.run(0, "config-apply", toml=classes("old", "b"))
     cluster.isolate(2)
