@@ -21,6 +21,7 @@ PYTHON_PROCESS = 200_000  # the steps of another process are out of sight
 LIST = "tests/costly.txt"
 HEADING = "# These tests are slow without a marker. `make costly-tests` adds to this list.\n"
 _TOOL = 4  # an identifier of sys.monitoring that debuggers and profilers leave free
+_EVENTS = (sys.monitoring.events.PY_START, sys.monitoring.events.JUMP)
 
 _count = lru_cache(maxsize=0)(slice)  # counts its calls as misses, in a fraction of the time of a Python function
 _correction = 0
@@ -70,13 +71,11 @@ def _is_counting(config: pytest.Config) -> bool:
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    if not _is_counting(session.config) or all(map(_is_exempt, session.items)):
+    if not _is_counting(session.config):
         return
-    events = sys.monitoring.events
     sys.monitoring.use_tool_id(_TOOL, __name__)
-    for event in (events.PY_START, events.JUMP):
+    for event in _EVENTS:
         sys.monitoring.register_callback(_TOOL, event, _count)
-    sys.monitoring.set_events(_TOOL, events.PY_START | events.JUMP)
     sys.addaudithook(_note_process)
 
 
@@ -103,6 +102,8 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> Generator[Non
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> None:
+    if _is_counting(item.config):  # counting would nearly double the time of the exempt tests, which are the longest
+        sys.monitoring.set_events(_TOOL, 0 if _is_exempt(item) else sum(_EVENTS))
     item.stash[_BEGAN] = _steps()
 
 
