@@ -17,7 +17,7 @@ KILLS = 20
 
 
 @pytest.mark.netns
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_no_acknowledged_lease_is_lost_in_twenty_kills(isolated: None) -> None:
     tally = kills.run(KILLS, seed=1, show_progress=False)
     assert tally.failures == 0, tally.summary()

@@ -4,7 +4,7 @@ import pytest
 from bench.subnets import measure
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_memory_grows_linearly_and_idle_traffic_stays_flat() -> None:
     few, many = measure(10, clients=10), measure(40, clients=10)
     assert many["memory_mb"] < 5 * few["memory_mb"]

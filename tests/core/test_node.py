@@ -34,7 +34,7 @@ def test_arbitrary_peer_datagrams_raise_no_exception(data: bytes, is_multicast: 
 
 @settings(max_examples=40, deadline=None)
 @given(st.integers(0, 2**32), st.sampled_from((0.0, 0.1, 0.3)), st.sampled_from((0.0, 0.5)))
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_packet_loss_causes_no_duplicate_addresses(seed: int, loss: float, jitter_s: float) -> None:
     """Clients join, roam, renew and release at random."""
     config = NodeConfig(Pool(0x0A000000, 24, 4), tentative_timeout_s=2, learning_phase=False, lease_time_s=60)

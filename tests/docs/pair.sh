@@ -59,9 +59,9 @@ lease() {
 
 # Waits up to half a minute for a command to succeed.
 eventually() {
-    for _ in $(seq 150); do
+    for _ in $(seq 60); do
         "$@" && return
-        sleep 0.2
+        sleep 0.5
     done
     return 1
 }

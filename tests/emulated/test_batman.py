@@ -34,6 +34,7 @@ def wait_for_each_other(nodes):
     nodes[0].machine.eventually(lambda: all(map(is_settled, nodes)), "the nodes to know each other")
 
 
+@pytest.mark.repetition
 def test_a_client_roams_with_loss_while_each_node_reboots_without_its_store(machine):
     a, b, c = nodes = routers(machine, loss=10, avoids_loops=True)
     flags = (*ON_EACH_NODE, "-N", "10.0.0.0/26")

@@ -427,7 +427,7 @@ def test_a_routeros_script_may_join_constants(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize("name", SAMPLES)
 def test_a_bad_value_anywhere_gives_a_valid_configuration_or_a_message(tmp_path: Path, name: str) -> None:
     text = SAMPLES[name]

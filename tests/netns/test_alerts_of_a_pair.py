@@ -68,6 +68,7 @@ def test_a_killed_partner_yields_one_message_and_its_return_another(site):
     assert "SECRET" not in first.run("ddhcpctl status --json; ddhcpctl events; ddhcpctl config show").stdout
 
 
+@pytest.mark.repetition
 def test_a_stop_during_a_delivery_repeats_no_message(site):
     switch, web, _ = site
     server = switch.host("attic", FIRST)

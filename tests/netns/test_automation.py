@@ -183,6 +183,7 @@ def test_netbox_kea_ng_reads_and_changes_hosts_and_leases(site, tmp_path):
     assert site.switch.lease(site.leased)
 
 
+@pytest.mark.repetition
 def test_ddhcpctl_sets_a_hosts_label_and_boot_file(site):
     mac, ctl = "02:00:5e:10:00:23", lambda text, **more: site.first.run(f"ddhcpctl {text}", **more).stdout
     sheet = f"Name,MAC,IP\nAnn's iPad,{mac},192.168.1.23\n"

@@ -213,8 +213,7 @@ def test_clients_rebind_when_unicast_renewals_are_lost(make_mesh: Callable[[int]
         assert [p[BOOTP].ciaddr for p in broadcast][:1] == [addresses[client]]
 
 
-@pytest.mark.slow
-@pytest.mark.first_case_in_ci
+@pytest.mark.repetition
 @every_program
 def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int], Mesh], program: Program) -> None:
     """dhclient and dhcpcd use INIT-REBOOT. udhcpc sends the address given by -r in a DISCOVER."""

@@ -22,6 +22,7 @@ SUBNET = {
 IS_WHOLE = "x => x.scrollWidth <= x.clientWidth && x.scrollHeight <= x.clientHeight && x.clientWidth > 200"
 
 
+@pytest.mark.repetition
 def test_a_shortened_lease_is_shown_with_its_end_and_then_as_ended(tmp_path, monkeypatch):
     with contextlib.ExitStack() as resources:
         lan = ManagedLan6(tmp_path, monkeypatch, resources)

@@ -171,6 +171,7 @@ def addresses(client, code):
     return [str(IPv4Address(value[at : at + 4])) for at in range(0, len(value), 4)]
 
 
+@pytest.mark.repetition
 def test_a_refused_device_is_reserved_from_the_list(pair, page):
     closed = pair.shared().replace('name = "home"', 'name = "home"\nonly = "known"')
     pair.attic.run("cat >/run/closed.toml; ddhcpctl config apply --yes /run/closed.toml", given=closed)
@@ -358,6 +359,7 @@ def test_a_device_is_denied_released_allowed_and_found_in_the_history(pair, page
     pair.reboot(client)
 
 
+@pytest.mark.repetition
 def test_a_phone_that_is_denied_stays_denied_under_its_next_mac_address(pair, page):
     phone = pair.lease("Pixel-8")
     reservation = f'[[reservation]]\nmac = "{phone.id}"\ncalled = "Pixel-8"\n'

@@ -121,6 +121,7 @@ def test_a_check_a_crash_and_a_retirement_are_shown_as_they_are(lan, open_page):
         expect(page.locator("#check-result")).to_contain_text("cannot test")
 
 
+@pytest.mark.repetition
 def test_a_deleted_history_line_stored_duplicates_and_a_class_in_use_are_named(lan, open_page):
     server = lan.servers[0]
     server.ask("config-set", values={"history": "7d"})
@@ -148,6 +149,7 @@ def test_a_deleted_history_line_stored_duplicates_and_a_class_in_use_are_named(l
             press(page, "Cancel")
 
 
+@pytest.mark.repetition
 def test_an_address_that_is_reserved_for_an_absent_device_shows_its_own_history(lan, open_page):
     address = dotted(lan.held[1])
     lan.give_back(1, at=0)
@@ -159,6 +161,7 @@ def test_an_address_that_is_reserved_for_an_absent_device_shows_its_own_history(
         expect(page.locator("#history li")).to_contain_text([FIRST])
 
 
+@pytest.mark.repetition
 def test_a_device_is_leased_after_a_decline_and_last_seen_after_a_restart_of_both(lan, open_page):
     options = {c.OPT_MESSAGE_TYPE: bytes((c.DECLINE,)), c.OPT_REQUESTED_ADDRESS: lan.held.pop(1).to_bytes(4)}
     for number in lan.running():
@@ -182,6 +185,7 @@ def test_a_device_is_leased_after_a_decline_and_last_seen_after_a_restart_of_bot
         expect(page.locator("#devices tbody tr")).to_contain_text([re.compile(r"\dm( \d+s)? ago")] * 8)
 
 
+@pytest.mark.repetition
 def test_both_pages_give_a_takeover_in_two_stages_the_same_ends(lan, open_page):
     lan.run_for(3400)
     lan.kill(1)
@@ -197,6 +201,7 @@ def test_both_pages_give_a_takeover_in_two_stages_the_same_ends(lan, open_page):
         lan.run_for(min(wait["ends_s"] for wait in lan.servers[0].ask("status")["redundancy"]["waits"]) + 1)
 
 
+@pytest.mark.repetition
 def test_the_figures_of_a_full_pool_add_up_after_short_leases_have_ended(lan, open_page):
     lan.renew(lan.arrive(88)[:64])
     lan.kill(1)
@@ -212,6 +217,7 @@ def test_the_figures_of_a_full_pool_add_up_after_short_leases_have_ended(lan, op
         expect(page.locator("#free-total")).to_have_text("3 free addresses")
 
 
+@pytest.mark.repetition
 def test_a_dead_mesh_node_keeps_its_devices_on_its_tile_and_its_share_until_it_is_retired(tmp_path, monkeypatch):
     monkeypatch.setattr(devices, "CLIENTS_TTL_S", 0)
     settings = {"is_mesh_node": True, "lease_time_s": 300, "pool": Pool(0x0A000000, 26, 4)}

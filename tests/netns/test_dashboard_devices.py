@@ -154,6 +154,7 @@ def test_show_more_leads_to_the_first_new_subnet(pair):
     expect(page.locator("#subnets tbody tr").nth(100)).to_be_focused()
 
 
+@pytest.mark.repetition
 def test_deny_and_allow_cover_every_mac_address_of_a_reservation(pair):
     switch, roof, _, page = pair
     cable, wifi = client(1), client(2)
@@ -167,6 +168,7 @@ def test_deny_and_allow_cover_every_mac_address_of_a_reservation(pair):
     assert roof.json("ddhcpctl deny")["denied"] == []
 
 
+@pytest.mark.repetition
 def test_both_exports_name_the_label_of_a_device_without_a_reservation(pair):
     _, roof, _, page = pair
     roof.run(f"ddhcpctl label {ABSENT} TV")

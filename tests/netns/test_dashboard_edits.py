@@ -46,6 +46,7 @@ def shared(site):
     return site[1].run("ddhcpctl config show").stdout
 
 
+@pytest.mark.repetition
 def test_a_shorter_history_is_reviewed_and_a_double_click_applies_nothing(site, page):
     go(page, "settings")
     shown = review(page, "Edit settings", {"store.history": "7"})
@@ -98,6 +99,7 @@ def test_a_refusal_marks_its_field_and_escape_asks_first(page):
     expect(page.locator("#change")).to_have_count(0)
 
 
+@pytest.mark.repetition
 def test_a_class_keeps_its_text_and_the_heading_gets_the_focus_after_its_deletion(site, page):
     name = "[IoT] \N{WOMAN}\N{ZERO WIDTH JOINER}\N{PERSONAL COMPUTER}"
     go(page, "classes")
@@ -108,6 +110,7 @@ def test_a_class_keeps_its_text_and_the_heading_gets_the_focus_after_its_deletio
     expect(page.locator("h1")).to_be_focused()
 
 
+@pytest.mark.repetition
 def test_a_draft_survives_an_edit_elsewhere(site, page):
     go(page, "text")
     editor = page.get_by_label("Shared configuration")

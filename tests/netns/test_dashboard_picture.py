@@ -183,6 +183,7 @@ def test_a_large_mesh_has_trouble_first_and_is_one_stop_of_the_tab_key(stage, si
     expect(page.locator("#latest p")).to_have_text(["back in contact", "contact lost"])
 
 
+@pytest.mark.repetition
 def test_only_the_paced_list_of_nodes_causes_messages_even_if_nodes_answer_slowly(stage, cluster, monkeypatch):
     stage.size = 40
     stage.waiting = 3

@@ -18,6 +18,7 @@ __all__ = ["lived_in"]
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("isolated")]
 
 
+@pytest.mark.repetition
 def test_the_pages_of_a_survivor_and_its_replacement_show_the_waits_of_their_status(lived_in: LivedInLan) -> None:
     survivor = lived_in.retire_after_service_alone()
     lived_in.join()

@@ -12,6 +12,7 @@ PACKETS = 20_000
 MOST_GROWTH_KIB = 1024  # of about 40,000; measured after the tables have filled
 
 
+@pytest.mark.repetition
 def test_malformed_packets_leave_the_daemon_serving_and_its_memory_flat(isolated: None, tmp_path: Path) -> None:
     """Error paths leak nothing, and debug logging causes no failure (I6, I11)."""
     outcome = flood.run(PACKETS, 1, debug=True, directory=tmp_path)

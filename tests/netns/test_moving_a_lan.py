@@ -111,6 +111,7 @@ def test_a_pairs_subnet_grows_and_then_moves(switch: Switch) -> None:
     assert attic.json("ddhcpctl check")["findings"] == []
 
 
+@pytest.mark.repetition
 def test_the_dashboard_warns_of_a_move_and_undoes_it(switch: Switch) -> None:
     printed = switch.host("attic", FIRST).json("ddhcp init")
     *residents, newcomer = clients(3)

@@ -99,6 +99,7 @@ def reached_by_a_new_device(switch: Switch, name: str) -> list[str]:
         return device.run(f"chmod +x /run/bound; ip link set eth0 down; ip link set eth0 up\n{DEVICE}").stdout.split()
 
 
+@pytest.mark.repetition
 def test_names_boot_files_and_a_route_survive_either_machine(isolated: None, tmp_path: Path) -> None:
     with contextlib.closing(Switch(tmp_path)) as switch:
         first, second = machine(switch, "attic", FIRST), machine(switch, "cellar", SECOND)

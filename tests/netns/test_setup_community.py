@@ -38,6 +38,7 @@ def guests(switch: Switch, tmp_path: Path) -> Iterator[Switch]:
         yield second
 
 
+@pytest.mark.repetition
 def test_each_gateway_names_itself_in_each_subnet_also_after_an_import(switch: Switch, guests: Switch) -> None:
     first, second = gateway(switch, "attic", FIRST), gateway(switch, "cellar", SECOND)
     guests.add_interface(first, "eth1", "192.168.2.2")

@@ -35,6 +35,7 @@ def refusal(host: Host, command: str) -> str:
     return " ".join(said.split())
 
 
+@pytest.mark.repetition
 def test_what_cannot_work_is_refused(switch: Switch) -> None:
     host = node(switch, "attic", FIRST)
     assert "write -c br-client -i eth0" in refusal(host, "ddhcp init --mesh -c eth0 -i br-client")

@@ -159,6 +159,7 @@ def test_a_reservation_reaches_a_node_that_was_down(deployment: Deployment) -> N
     assert dotted(client.address) == address
 
 
+@pytest.mark.repetition
 def test_the_control_socket_lists_the_leases_of_all_nodes(deployment: Deployment) -> None:
     daemon = Daemon(deployment.mesh.nodes[1].socket)
 

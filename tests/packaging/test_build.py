@@ -30,6 +30,7 @@ def install(tmp_path: Path, **variables: str) -> subprocess.CompletedProcess[str
     )  # fmt: skip
 
 
+@pytest.mark.repetition
 def test_the_default_build_is_pure_python_and_has_nothing_of_an_earlier_one(tmp_path: Path) -> None:
     stale = tmp_path / "checkout/build/lib/ddhcp/removed.py"
     stale.parent.mkdir(parents=True)

@@ -86,7 +86,7 @@ def test_the_package_refuses_an_older_python_in_one_line() -> None:
 
 
 @pytest.mark.netns
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_play_needs_no_privileges_no_user_namespaces_and_no_make(isolated: None, clone: Path) -> None:
     shutil.copytree(ROOT / "src", clone / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
     add_python(clone)
@@ -107,7 +107,7 @@ def test_play_needs_no_privileges_no_user_namespaces_and_no_make(isolated: None,
 
 
 @pytest.mark.netns
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_the_first_commands_under_sudo_give_a_lease_and_leave_no_file_of_root(isolated: None, clone: Path) -> None:
     shutil.copytree(ROOT / "src", clone / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
     wheels = shutil.copytree(ROOT / "build/wheels", clone.parent / "wheels")

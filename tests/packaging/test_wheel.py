@@ -184,6 +184,7 @@ def test_ddhcp_install_rejects_programs_that_the_service_cannot_read(machine: Ma
     assert not machine.path(UNIT).exists()
 
 
+@pytest.mark.repetition
 def test_the_script_mends_an_installation_that_the_service_cannot_run(machine: Machine) -> None:
     """That one is from a repository's URL, under a strict umask, with a Python behind a link in a home."""
     checkout = Path("/home/anna/ddhcp")

@@ -21,7 +21,6 @@ from ddhcp.sim.setup import Setup
 from ddhcp.sim.shrink import Shrinker
 from ddhcp.sim.simulation import Simulation, run
 from ddhcp.swarm import SwarmCodec
-from support.repetitions import repeated_after
 
 SETUP = Setup(
     nodes=3, clients=6, safety_s=400.0, lease_s=60, block_timeout_s=20, tentative_timeout_s=3, block_bits=3, faults=()
@@ -306,8 +305,8 @@ def test_mixed_swarms_serve_their_clients() -> None:
     assert report.unserved == 0
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("failure", repeated_after(1, range(3)))
+@pytest.mark.repetition
+@pytest.mark.parametrize("failure", range(3))
 def test_the_shrinker_removes_irrelevant_faults_and_clients(failure: int) -> None:
     """Without a durable store a crash suffices, so all other faults and some clients are removed."""
     setup = SETUP.replaced(

@@ -147,7 +147,7 @@ def test_a_long_split_gives_duplicates_only_with_a_peer_down_timer() -> None:
     assert run(pair(*faults, lan=replace(LAN, segments=(small,)))).violations == []
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.interpreted
 def test_a_survivor_that_forgets_at_a_restart_what_it_has_leased_alone_is_reported(monkeypatch) -> None:
     def violated() -> list[str]:
@@ -161,7 +161,7 @@ def test_a_survivor_that_forgets_at_a_restart_what_it_has_leased_alone_is_report
     assert violated() == ["I14"]
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.interpreted
 def test_a_split_shows_the_duplicate_of_a_server_that_believes_clients_before_a_declaration(monkeypatch) -> None:
     monkeypatch.setattr(Partners, "may_have_granted_unseen", lambda *_: True)

@@ -22,7 +22,7 @@ PACKAGE = Path(ddhcp.__file__).parent
 pytestmark = pytest.mark.interpreted  # a compiled package cannot be loaded under another name
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_nodes_loaded_from_a_directory_give_the_same_trace() -> None:
     """The directory holds the current release, so the trace must be identical, even with crashes and VM pauses."""
     for family, seed in (("rush", 1), ("paused", 0)):

@@ -115,8 +115,7 @@ def test_the_judge_notices_a_missing_rule(promise, layout, events, broken, monke
     assert any(f" {promise} " in each for each in play_one(LAYOUTS[layout], events.split()).violations)
 
 
-@pytest.mark.slow
-@pytest.mark.first_case_in_ci
+@pytest.mark.repetition
 @pytest.mark.parametrize("layout", PLAIN)
 def test_every_sequence_of_two_events(layout: str) -> None:
     command = [sys.executable, "-m", "ddhcp.sim.sequences", "--length", "2", "--layout", layout]

@@ -23,7 +23,7 @@ for classic in (0.0, 0.5):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_same_seed_same_trace_whatever_the_hash_seed() -> None:
     """Runs are deterministic (invariant I11)."""
     digests = {

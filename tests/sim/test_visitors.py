@@ -21,7 +21,7 @@ def bytes_after_visits(mesh: Mesh, rounds: int) -> int:
     return reachable_bytes([host.node for host in mesh.ddhcp_hosts()])
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.interpreted
 def test_all_nodes_together_keep_less_of_a_departed_visitor_than_one_keeps_of_a_lease() -> None:
     mesh = Mesh(Run("ours", 3, clients=10), pool_prefix_len=17, lease_s=LEASE_S, block_timeout_s=LEASE_S)

@@ -344,7 +344,7 @@ def run_without_root(runtime: Path, *arguments: str) -> subprocess.CompletedProc
     )
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_without_root_the_network_lives_between_commands(isolated: None, tmp_path: Path) -> None:
     before = links()
     refused = run_without_root(tmp_path, "status")

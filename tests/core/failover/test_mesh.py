@@ -184,7 +184,7 @@ def test_a_reboot_registers_only_its_own_part_of_the_directory_again() -> None:
     assert {x.receiver for x in mesh.take_packets() if isinstance(x.message, LookupMessage)} == {0}
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_starting_node_learns_nearly_all_claims_despite_loss() -> None:
     """Three requests alone would miss 13 %. None can be sure of all: a peer that was never heard is not missed."""
     claimed = missed = 0

@@ -41,7 +41,7 @@ def test_shares_are_disjoint_and_cover_the_pool(blocks, count):
     assert set.union(*of_each) == set(range(blocks))
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @given(st.integers(2, 60), st.integers(0, LARGE - 1))
 def test_each_block_of_a_large_pool_is_in_exactly_one_share(count, index):
     assert sum(share(number, range(count), LARGE).is_own_share(index, 0.0) for number in range(count)) == 1

@@ -298,7 +298,7 @@ def test_a_raised_lead_time_waits_for_a_missing_partner(site):
     assert site.renew(clients) == {1800}
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @pytest.mark.parametrize("number", [0, 2], ids=["survivor", "replacement"])
 def test_the_advice_works_after_a_join_beside_a_dead_server(lived_in, number):  # noqa: F811
     lived_in.kill(1)

@@ -205,7 +205,7 @@ HOSTS = st.fixed_dictionaries(
 GLOBALS = [key for key in FORMS["global"] if "." in key and key != "dhcp.ranges"]
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @settings(max_examples=20, deadline=None, phases=[Phase.generate])
 @given(HOSTS, OPTIONS, TEXTS, st.lists(st.sampled_from(GLOBALS), unique=True, max_size=8))
 def test_what_is_shown_can_be_written_back(network, host, options, text, keys):

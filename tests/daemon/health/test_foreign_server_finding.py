@@ -184,7 +184,7 @@ def test_a_flood_takes_bounded_room(servers):
     assert all(len(each.selections) <= MAX_WINS for each in found)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_a_day_of_the_lived_in_network_raises_no_finding(lived_in):
     lan, residents, rng = lived_in, lived_in.residents, random.Random(1)
     residents.release(residents.devices["guest0"])  # it would sleep beyond its lease

@@ -336,13 +336,14 @@ def play(seed, directory, patch, seconds):
 
 
 @pytest.mark.first_case_quick
-@pytest.mark.parametrize("number", [5, 0, 10])
-def test_each_servers_history_matches_what_the_devices_were_told(number, tmp_path, monkeypatch):
-    play(1000 * int(SEED) + number, tmp_path, monkeypatch, 6 * HOUR_S)
+@pytest.mark.parametrize("story", repeated_after(3, [(5, 2), (0, 6), (5, 6), (10, 6)]), ids=str)
+def test_each_servers_history_matches_what_the_devices_were_told(story, tmp_path, monkeypatch):
+    number, hours = story
+    play(1000 * int(SEED) + number, tmp_path, monkeypatch, hours * HOUR_S)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("number", repeated_after(1, range(20, 40)))
+@pytest.mark.repetition
+@pytest.mark.parametrize("number", range(20, 40))
 def test_the_history_stays_true_for_days(number, tmp_path, monkeypatch):
     play(1000 * int(SEED) + number, tmp_path, monkeypatch, 36 * HOUR_S)
 

@@ -35,6 +35,7 @@ from ddhcp.dhcp import constants as c
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
 from support.cluster import KEYED
+from support.levels import has_repetitions
 from support.shared_config import config_manager
 
 pytestmark = pytest.mark.slow
@@ -123,7 +124,7 @@ schema = schemathesis.openapi.from_dict(description()).exclude(path="/events/str
 
 
 @schema.parametrize()
-@settings(max_examples=25, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=25 if has_repetitions() else 8, deadline=None, suppress_health_check=list(HealthCheck))
 def test_responses_conform_to_the_openapi_document(case: schemathesis.Case, daemon: Daemon) -> None:
     response = case.call(base_url=daemon.url, headers={"Authorization": f"Bearer {TOKEN}"}, timeout=20)
     case.validate_response(

@@ -265,7 +265,7 @@ def with_sleeping_phones(make_mesh, count, phones):
     return mesh
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_sleeping_namesakes_cost_a_node_few_messages_and_block_no_other_name(make_mesh):
     mesh = with_sleeping_phones(make_mesh, 6, 24)
     first, second = mesh.devices[5], mesh.join(4, 9, "pc5")

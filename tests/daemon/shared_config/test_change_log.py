@@ -56,7 +56,7 @@ def test_every_node_knows_when_who_where_and_what(cluster: Cluster, tmp_path: Pa
     assert second["changes"] == [{"key": "dhcp.lease-time", "before": '"1h"', "after": '"2h"', "fields": [field]}]
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 def test_each_of_the_last_versions_restores(cluster: Cluster) -> None:
     shown = {}
     for number in range(MAX_VERSIONS + 3):

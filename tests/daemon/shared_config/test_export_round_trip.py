@@ -89,7 +89,7 @@ def cluster() -> Cluster:
     return Cluster(KEYED)
 
 
-@pytest.mark.slow
+@pytest.mark.repetition
 @given(st.lists(HOSTS, min_size=1, max_size=8), st.sampled_from([None, ",", ";"]))
 def test_any_export_comes_back_whole(cluster, drawn, excels_delimiter):
     assert_comes_back(cluster, drawn, excels_delimiter)
