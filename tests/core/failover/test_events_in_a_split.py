@@ -274,6 +274,19 @@ def test_an_unheard_node_that_gets_the_time_late_regains_its_block_after_a_claim
     assert spare & mesh.nodes[0].own_blocks(mesh.now)
 
 
+def test_a_newcomer_does_not_take_the_blocks_that_a_late_clock_has_forfeited_for_free():
+    mesh = VirtualMesh(2, replace(CONFIG, pool=Pool(POOL.prefix, 27, 1), spare_leases=12))
+    mesh.run_for(30)
+    mesh.split(1)
+    mesh.run_for(LEASE_S)
+    forfeited = mesh.nodes[0].own_blocks(mesh.now)
+    mesh.feed(0, e.ClockStoodStill(2 * HOUR_S))
+    mesh.run_for(10)
+    join(mesh)
+    assert forfeited
+    assert not forfeited & mesh.nodes[2].own_blocks(mesh.now)
+
+
 def test_days_in_which_all_nodes_are_off_do_not_count_towards_the_week():
     mesh = VirtualMesh(2, CONFIG)
     mesh.run_for(30)
