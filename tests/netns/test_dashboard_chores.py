@@ -531,6 +531,10 @@ def test_the_text_shows_errors_at_their_lines_and_overwrites_nothing(pair, page)
     line = text.count("\n") + 1
     expect(page.locator("#text-problems")).to_contain_text(f"Line {line}")
     expect(page.locator(".gutter .wrong")).to_have_text(str(line))
+    editor.fill(text + '[[reservation]]\nmac = "3c:d9:2b:1:00:13"\n')
+    press(page, "Review")
+    expect(page.locator("#text-problems")).to_contain_text("may lack a digit")
+    expect(page.locator(".gutter .wrong")).to_have_text(str(line + 1))
     editor.fill(text)
     change(page, "Review")
     assert pair.lease().boot_file == "a.efi"
