@@ -56,6 +56,7 @@ def headline(results: Results) -> str:
     build = build_name(results["machine"]).partition(" (commit")[0]
     return paragraph(
         f"**A rush.** On an eighth of a core, {build} bound {RUSHES['ddhcp'].devices:,} devices that start at once in "
-        f"{after['ddhcp']} ({after['pure']} in pure Python), Kea in {after['kea']}, ISC dhcpd in {after['isc-dhcpd']} "
-        f"and dnsmasq in {after['dnsmasq']}. A pair took {after['ddhcp-pair']}, and Kea's {after['kea-pair']}."
+        f"{after['ddhcp']} ({after['pure']} in pure Python), Kea in {after['kea']}. "
+        f"ISC dhcpd did so in {after['isc-dhcpd']}, and dnsmasq in {after['dnsmasq']}. "
+        f"A ddhcp pair took {after['ddhcp-pair']}, and a Kea pair {after['kea-pair']}."
     )
