@@ -355,6 +355,15 @@ def test_a_delegated_length_is_not_changed_behind_a_missing_partner(site):
 
 
 @pytest.mark.slow
+def test_a_delegated_length_is_not_changed_behind_a_partner_that_has_just_missed_an_edit(site):
+    site.suffer("none")
+    site.stopped.add(1)
+    site.attic.ctl("config", "set", "history=7d")
+    with pytest.raises(RequestError, match="cellar may still delegate prefixes of the former length"):
+        site.attic.ask("config-apply", toml=SITE.replace("56", "60"))
+
+
+@pytest.mark.slow
 def test_a_partner_that_runs_is_not_to_be_declared_down(site):
     address = site.unplug(*site.arrive(1))
     site.partition(splits_lan=False)
