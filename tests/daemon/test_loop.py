@@ -99,6 +99,37 @@ def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> N
     assert store.is_closed
 
 
+class StoppingNode(FailingNode):
+    """Stops at its first wake, and has one more row to write at its exit."""
+
+    def __init__(self, store: RecordingStore) -> None:
+        super().__init__(failures=0)
+        self.store = store
+        self.written_before_exit: list[StoreEffect] = []
+
+    def handle(self, event: e.Event, now: float) -> list[Effect]:
+        if not isinstance(event, e.Exit):
+            return super().handle(event, now)
+        self.written_before_exit = list(self.store.rows)
+        return [ForgetLease(8)]
+
+
+@pytest.mark.interpreted
+def test_a_stopped_node_writes_its_last_rows_after_the_commit_that_its_last_messages_wait_for(tmp_path: Path) -> None:
+    log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
+    store = RecordingStore()
+    node = StoppingNode(store)
+    parts = Parts(
+        cast(Node, node), log, store, server_interface="no-such-link", client_interfaces=["no-such-link"],
+        hooks=Hooks(None, log), config=unstarted_manager(),
+    )  # fmt: skip
+    loop = Loop(parts)
+    assert loop.run()
+    assert node.written_before_exit[-1:] == [ForgetLease(7)]
+    assert store.rows[-1] == ForgetLease(8)
+    loop.close()
+
+
 @pytest.mark.interpreted
 def test_the_daemon_exits_when_the_store_writer_dies(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)

@@ -217,6 +217,7 @@ class HistoryLan(VirtualLan):
         until = self.now + 5
         while not self.machines[number].daemon.runner.has_stopped and self.now < until:
             self.run_for(0.1)
+        self.feed(number, e.Exit())
         self.crash(number)
 
     def power_on(self, number, error_s=0.0):

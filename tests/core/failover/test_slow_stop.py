@@ -10,16 +10,17 @@ from support.virtual_lan import VirtualLan
 
 class RecordingLan(VirtualLan):
     def __init__(self):
-        self.effects = []
+        self.written_at = []  # the event that caused each write of a running lease on the first server
         super().__init__(lease_time_s=600)
         self.clients = self.arrive(4, at=0)
         self.run_for(20)
-        self.effects = []
+        self.written_at = []
 
-    def _perform(self, number, effect):
+    def feed(self, number, event):
+        effects = super().feed(number, event)
         if number == 0:
-            self.effects.append(effect)
-        super()._perform(number, effect)
+            self.written_at += [event for x in effects if isinstance(x, f.SaveLease) and x.lease.state == "leased"]
+        return effects
 
 
 def stop(lan):
@@ -33,13 +34,10 @@ def stop(lan):
     return lasted_s
 
 
-def test_the_leases_are_written_again_only_after_the_last_message():
+def test_the_leases_are_written_again_only_after_the_last_message_has_left():
     lan = RecordingLan()
     stop(lan)
-    goodbye = lan.effects.index(f.Stopped())
-    written = [at for at, x in enumerate(lan.effects) if isinstance(x, f.SaveLease) and x.lease.state == "leased"]
-    assert len(written) == len(lan.clients)
-    assert min(written) > goodbye
+    assert lan.written_at == [e.Exit()] * len(lan.clients)
     assert (lan.logged("peer-stopped"), lan.logged("handover-failed")) == ({1}, set())
 
 
