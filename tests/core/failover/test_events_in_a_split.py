@@ -10,6 +10,7 @@ import pytest
 
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
+from ddhcp.core.membership.startup_learning import BOOTS_WITHIN_S
 from ddhcp.core.policy import Conflicts, Policy, Probe
 from ddhcp.core.state.blocks import BlockState
 from ddhcp.swarm import Hello, SwarmCodec
@@ -84,6 +85,32 @@ def test_a_newcomer_leaves_the_far_side_its_share_after_a_power_cut():
     cut_power(mesh, 2, 0)
     mesh.run_for(LONG_S)
     assert not blocks_of_both(mesh, 2, 1)
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("newcomers", [(2,), (2, 3)], ids=["one", "two"])
+def test_newcomers_that_boot_first_wait_for_the_node_that_has_met_the_far_side(newcomers):
+    mesh = with_newcomers(len(newcomers))
+    mesh.stopped.add(0)
+    cut_power(mesh, *newcomers)
+    mesh.feed(2, e.Reconfigure(replace(mesh.nodes[2].config, spare_leases=64)))
+    mesh.run_for(20)
+    mesh.restart(0)
+    assert not blocks_of_both(mesh, 2, 1)
+
+
+@pytest.mark.parametrize(
+    ("silent_s", "off", "waits"), [(0, (1,), False), (0, (1, 2), True), (2 * HOUR_S, (1, 2), False)]
+)
+def test_a_node_that_boots_waits_only_if_it_misses_most_of_those_that_it_heard_last(silent_s, off, waits):
+    mesh = VirtualMesh(4, HOURLY)
+    mesh.stopped.update(off)
+    mesh.run_for(silent_s)
+    cut_power(mesh, 0)
+    learning = mesh.nodes[0]._components.learning
+    assert learning.left_s(mesh.now) == (pytest.approx(BOOTS_WITHIN_S - 20, abs=1) if waits else 0)
+    mesh.run_for(BOOTS_WITHIN_S - 18)
+    assert not learning.is_running
 
 
 @pytest.mark.first_case_quick
