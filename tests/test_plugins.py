@@ -124,6 +124,10 @@ def test_a_quick_test_with_too_many_steps_fails_until_it_is_listed(tmp_path: Pat
         return re.findall(rf"^{outcome} \S+::test_(\w+)", output, re.MULTILINE)
 
     assert outcomes("refuse", "FAILED") == ["loops", "fixture", "starts_python"]
+    subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
+    assert outcomes("refuse-changed", "FAILED") == ["loops", "fixture", "starts_python"]
+    (tmp_path / ".gitignore").write_text("test_sample.py")
+    assert outcomes("refuse-changed", "FAILED") == []
     assert outcomes("list", "FAILED", "-p", "xdist", "-n", "1") == []
     listed = re.findall(r"::test_(\w+)", (tmp_path / "tests/costly.txt").read_text())
     assert listed == ["fixture", "listed", "loops", "near_the_limit", "starts_python"]

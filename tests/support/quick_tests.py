@@ -13,6 +13,7 @@ from collections import Counter
 import pytest
 
 import ddhcp
+import support
 from ddhcp.testbed import kernel
 from support import levels, prerequisites
 
@@ -25,7 +26,7 @@ def main(jobs: str, netns_jobs: str, *arguments: str) -> int:
     if lacks and prerequisites.are_all_required():
         return 1
     # In a fresh clone, each worker would compile the sources.
-    subprocess.run([sys.executable, "-m", "compileall", "-qq", "-j0", *ddhcp.__path__], check=False)
+    subprocess.run([sys.executable, "-m", "compileall", "-qq", "-j0", *ddhcp.__path__, *support.__path__], check=False)
     with tempfile.NamedTemporaryFile("r") as skips:
         status = _run_all(jobs, netns_jobs, f"--skips-to={skips.name}", *arguments)
         reasons = Counter(skips.read().splitlines())
@@ -44,8 +45,7 @@ def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
         if not kernel.has_capabilities():
             os.environ["LOGNAME"] = getpass.getuser()  # pytest names its temporary folder after the user
             kernel.become_root_in_user_namespace()
-        # Importing schemathesis takes each worker longer than most of these tests.
-        command = _pytest(netns_jobs, "not slow and netns", "-p", "no:schemathesis", *arguments)
+        command = _pytest(netns_jobs, "not slow and netns", *arguments)
         second = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     print(second.stdout.decode(errors="replace"), end="")
     statuses = {first.returncode, second.returncode} - {pytest.ExitCode.NO_TESTS_COLLECTED}
@@ -54,9 +54,13 @@ def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
 
 def _pytest(jobs: str, marks: str, *arguments: str) -> list[str]:
     command = [sys.executable, "-m", "pytest", "-rfE", "--dist", "worksteal", "-n", jobs, "-m", marks]
-    is_full_run = prerequisites.are_all_required() and levels.has_repetitions()
-    # The full run also has the costly tests on the sources. Its steps are not counted, since they follow the seed.
-    command += ["--costly=quick"] if is_full_run else ["--costly=refuse", "--hypothesis-profile=quick"]
+    command += ["-p", "no:schemathesis"]  # only slow tests need it, and its import takes each worker seconds
+    if not prerequisites.are_all_required():
+        command += ["--costly=refuse-changed", "--hypothesis-profile=quick"]
+    elif not levels.has_repetitions():
+        command += ["--costly=refuse", "--hypothesis-profile=quick"]
+    else:  # the full run also has the costly tests on the sources; its steps follow the seed, and are not counted
+        command += ["--costly=quick"]
     return [*command, *arguments]
 
 

@@ -6,6 +6,7 @@ does not depend on the machine or its load. A fixture that tests share does not 
 
 import os
 import re
+import subprocess
 import sys
 from collections.abc import Generator
 from functools import cache, lru_cache
@@ -32,8 +33,9 @@ _STEPS = pytest.StashKey[int]()
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--costly",
-        choices=("refuse", "list", "quick"),
-        help=f"refuse: fail quick tests with too many steps; list: add them to {LIST}; quick: ignore that list",
+        choices=("refuse", "refuse-changed", "list", "quick"),
+        help="refuse: fail quick tests with too many steps; refuse-changed: only in files that differ from git's HEAD; "
+        f"list: add such tests to {LIST}; quick: ignore that list",
     )
 
 
@@ -48,6 +50,13 @@ def _promised(root: Path) -> set[str]:
     promises = (root / "tests/rules.md").read_text("utf-8").partition("## Promises of durability")[2]
     text = promises.partition("## Cases of Kea")[0] + (root / "docs/development/safety.md").read_text("utf-8")
     return set(re.findall(r"`(test_\w+)`", text))
+
+
+@cache
+def _changed(root: Path) -> str:
+    """Return git's list of the files that differ from the last commit."""
+    command = "git status --porcelain --untracked-files=all"
+    return subprocess.run(command, shell=True, cwd=root, capture_output=True, text=True, check=False).stdout
 
 
 def _function(nodeid: str) -> str:
@@ -67,7 +76,15 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def _is_counting(config: pytest.Config) -> bool:
-    return config.option.costly in ("refuse", "list")
+    return config.option.costly in ("refuse", "refuse-changed", "list")
+
+
+def _is_counted(item: pytest.Item) -> bool:
+    """Counting adds a quarter to a test's time, and would nearly double that of the exempt ones."""
+    config = item.config
+    if config.option.costly == "refuse-changed" and item.nodeid.partition("::")[0] not in _changed(config.rootpath):
+        return False
+    return _is_counting(config) and not _is_exempt(item)
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
@@ -102,8 +119,8 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> Generator[Non
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> None:
-    if _is_counting(item.config):  # counting would nearly double the time of the exempt tests, which are the longest
-        sys.monitoring.set_events(_TOOL, 0 if _is_exempt(item) else sum(_EVENTS))
+    if _is_counting(item.config):
+        sys.monitoring.set_events(_TOOL, sum(_EVENTS) if _is_counted(item) else 0)
     item.stash[_BEGAN] = _steps()
 
 
@@ -111,12 +128,12 @@ def pytest_runtest_protocol(item: pytest.Item) -> None:
 def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     modules = len(sys.modules)
     yield
-    if not _is_counting(item.config) or _is_exempt(item):
+    if not _is_counted(item):
         return
     steps = item.stash[_STEPS] = _steps() - item.stash[_BEGAN]
     # Which test is the first to import a module, or to need Hypothesis's tables of characters, is a matter of chance.
     may_be_first = len(sys.modules) > modules or item.get_closest_marker("hypothesis") is not None
-    if steps > LIMIT and item.config.option.costly == "refuse" and not may_be_first:
+    if steps > LIMIT and item.config.option.costly != "list" and not may_be_first:
         pytest.fail(
             f"{steps:,} steps are too many for a quick test, which may take {LIMIT:,}. Make it cheaper, mark it slow, "
             f"or run `make costly-tests PYTEST_ARGS={item.location[0]}`.",

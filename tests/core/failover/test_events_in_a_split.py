@@ -87,7 +87,7 @@ def test_a_newcomer_leaves_the_far_side_its_share_after_a_power_cut():
     assert not blocks_of_both(mesh, 2, 1)
 
 
-@pytest.mark.first_case_quick
+@pytest.mark.slow
 @pytest.mark.parametrize("newcomers", [(2,), (2, 3)], ids=["one", "two"])
 def test_newcomers_that_boot_first_wait_for_the_node_that_has_met_the_far_side(newcomers):
     mesh = with_newcomers(len(newcomers))

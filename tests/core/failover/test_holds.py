@@ -51,6 +51,7 @@ def reinstall(lan, server):
     lan.run_for(30)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("survivor", "steps"), [(0, ""), (1, "retire"), (0, "retire join kill survivor-down")])
 def test_a_new_disk_does_not_end_the_hold_for_leases_that_were_granted_alone(survivor, steps):
     lan = after_service_alone(survivor)

@@ -121,6 +121,7 @@ def test_probes_protect_the_devices_in_blocks_that_an_unplugged_node_had_claimed
     assert held.isdisjoint(mesh.held().values())
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("cut_s", [1, 200], ids=["unnoticed", "noticed"])
 @pytest.mark.parametrize("is_new", [True, False], ids=["joins", "reboots"])
 def test_a_node_that_starts_in_a_split_leaves_the_island_its_share(is_new, cut_s):

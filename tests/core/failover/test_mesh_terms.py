@@ -67,6 +67,7 @@ def test_a_raise_brings_back_no_wait_that_has_ended(edit, verdict):
     assert fill(mesh) == SIZE
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("edited", [[0], [0, 1, 2]])
 @pytest.mark.parametrize("edit", [reload, restart])
 @pytest.mark.parametrize("what", RAISES)

@@ -329,6 +329,7 @@ def with_a_broken_triangle():
     return mesh, roamer
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_vote_covers_the_renewals_on_the_voters_word(restarts):
     mesh, roamer = with_a_broken_triangle()

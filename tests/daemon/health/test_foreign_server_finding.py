@@ -56,6 +56,7 @@ def accept(lan, finding):
     lan.servers[0].ctl(*re.search("`ddhcpctl (.*?)`", finding["text"])[1].split())
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("link", "address"), [(HOME, f"{HOME}50"), (HOME, f"{HOME}120"), (HOME, "192.168.178.20"), (ANNEX, f"{ANNEX}99")]
 )
