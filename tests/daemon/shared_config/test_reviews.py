@@ -4,7 +4,7 @@ import json
 import random
 import tomllib
 from collections import Counter
-from itertools import combinations, permutations
+from itertools import combinations, count, permutations
 
 import pytest
 
@@ -16,6 +16,7 @@ from support.cluster import PHONE, POLICY, PRINTER, Cluster, pass_time
 KINDS = {"class": "name", "subnet": "network", "reservation": "mac"}
 NAMES = {"class": "c{}", "subnet": "10.0.{}.0/24", "reservation": "02:00:00:00:03:{:02x}"}
 TAG = "server-name"  # a field that no random edit changes, by which the test knows an entry under any name
+LEASE_TIMES = count(100)
 
 
 @pytest.fixture
@@ -388,3 +389,91 @@ def test_each_applied_result_equals_its_review_and_loses_nothing_unnamed(cluster
                     assert any("order" in each for each in notes), story
             outcomes["applied"] += 1
     assert set(outcomes) <= {"applied", "not-found"}
+
+
+def conflicts_after_split(cluster, earlier, later):
+    """Make the requests of two people on the sides of a partition, heal it, and return the conflicts by key."""
+    cluster.isolate(2)
+    for command, arguments in earlier:
+        cluster.run(2, command, **arguments)
+    while cluster.run(0, "config-show")["version"] < cluster.run(2, "config-show")["version"]:
+        cluster.run(0, "config-set", values={"lease-time": next(LEASE_TIMES)})  # so that this side's edits are later
+    for command, arguments in later:
+        cluster.run(0, command, **arguments)
+    cluster.isolate(None)
+    pass_time(cluster, 40)
+    first, last = ({x["key"]: x for x in cluster.run(node, "config-status")["conflicts"]} for node in (0, 2))
+    assert first == last
+    return first
+
+
+def set_class(name, /, **values):
+    return "set-entry", {"form": "class", "key": f"class {name}", "values": values}
+
+
+REMOVAL = [("config-remove", {"keys": ["class a"]})]
+RENAME = [set_class("a", name="x")]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("step", [1, -1])
+@pytest.mark.parametrize(
+    ("one", "other", "expected"),
+    [
+        (RENAME, REMOVAL, ["class x"]),
+        ([*RENAME, set_class("x", name="y"), set_class("y", **{"lease-time": "1h"})], REMOVAL, ["class y"]),
+        ([set_class("a", name="x", **{"vendor-class": "x"})], REMOVAL, ["class x"]),
+        ([*RENAME, ("config-remove", {"keys": ["class x"]})], REMOVAL, []),
+        ([set_class("a", name="x"), set_class("x", name="a"), *REMOVAL], REMOVAL, []),
+        (RENAME, RENAME, []),
+        (REMOVAL, REMOVAL, []),
+    ],
+)
+def test_a_removal_that_misses_a_renamed_entry_across_a_partition_is_a_conflict(cluster, one, other, expected, step):
+    cluster.run(0, "config-apply", toml=classes(*"ab"))
+    conflicts = conflicts_after_split(cluster, *(one, other)[::step])
+    assert list(conflicts) == expected
+    assert all(each["winner"]["value"] and not each["loser"]["value"] for each in conflicts.values())
+    cluster.run(0, "config-resolve")
+    assert cluster.run(2, "config-status")["conflicts"] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("step", [1, -1])
+@pytest.mark.parametrize(
+    ("address", "other", "expected"),
+    [
+        ("fd00::9", ("unreserve-host", {"mac": PRINTER}), [f"ipv6 reservation {PHONE}"]),
+        ("10.0.0.9", ("reserve-host", {"mac": PRINTER, "address": "fd00::9"}), [f"reservation {PRINTER}"]),
+    ],
+)
+def test_a_new_mac_address_conflicts_with_an_edit_of_the_ipv6_part(cluster, address, other, expected, step):
+    cluster.run(0, "config-apply", toml='[[subnet]]\nnetwork = "fd00::/64"\n' + host(PRINTER, f'address = "{address}"'))
+    rename = "reserve-host", {"mac": PHONE, "old_mac": PRINTER}
+    assert list(conflicts_after_split(cluster, *([rename], [other])[::step])) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "rounds"), [(1, 40)])
+def test_edits_on_both_sides_of_a_partition_lose_nothing_unnamed(cluster, seed, rounds):
+    rng = random.Random(seed)
+    numbers = rng.sample(range(100, 250), 2 * rounds)
+    for _ in range(rounds):
+        base = {
+            f"{x} {NAMES[x].format(n)}": {KINDS[x]: NAMES[x].format(n), TAG: f"{x}{n}"}
+            for x in KINDS
+            for n in (1, 2, 3)
+        }
+        cluster.run(0, "config-apply", toml=text_of(base), prune=True)
+        cluster.run(0, "config-resolve")
+        seen = cluster.run(0, "config-show")
+        first = Edit(rng, seen, numbers)
+        second = Edit(rng, seen, numbers, first)
+        conflicts = conflicts_after_split(cluster, [first.request], [second.request])
+        after = entries_of(cluster.run(0, "config-show")["toml"])
+        named = {f"change to the {key.split()[1]} order" if key.startswith("order") else key for key in conflicts}
+        story = json.dumps([first.action, second.action, first.wanted, second.wanted, after, list(named)])
+        for edit in (first, second):
+            for words in lost_changes(edit.seen, edit.wanted, after):
+                assert words & named, story
+        assert first.former_key == second.former_key or all(key.startswith("order") for key in conflicts), story

@@ -5,13 +5,13 @@ both sides have changed one thing, the draft wins, except that it brings back no
 """
 
 import json
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...settings import Entries
 from . import dual_stack, field_merge, order
-from .entries import RESERVATION, TABLES, is_equivalent, keys_of, renames, unused_key
+from .entries import RESERVATION, TABLES, is_equivalent, keys_of, renames, resembling, unused_key
 from .records import IPV6, ORDER, Values
 
 
@@ -50,9 +50,9 @@ def rebased(edited: Values, base: Values, current: Values) -> Rebased:
             removals[their_key] = None
         if result is not None:
             additions[new_key] = result
-    for key, new_key in _doubtful_renames(old, new, mine, present, theirs):
+    for key, new_key in _doubtful_renames(old, new, mine, present, theirs).items():
         warnings.append(f"somebody else has deleted, renamed or moved {key}; check {new_key}, which resembles it")
-    for key, new_key in _doubtful_renames(old, present, theirs, new, mine):
+    for key, new_key in _doubtful_renames(old, present, theirs, new, mine).items():
         warnings.append(f"somebody else may have renamed {key} to {new_key}, which you neither delete nor move")
     changed = {**current, **dual_stack.split(removals | additions)}
     values = {key: value for key, value in changed.items() if value is not None}
@@ -74,28 +74,19 @@ def _new_names(before: Values, after: Values) -> dict[str, str]:
 
 def _doubtful_renames(
     base: Values, version: Values, names: Mapping[str, str], other: Values, other_names: Mapping[str, str]
-) -> Iterator[tuple[str, str]]:
-    """Yield the old and new key of what a ``version`` may have renamed, and the ``other`` one has deleted or moved.
+) -> dict[str, str]:
+    """Return the new key of what a ``version`` may have renamed, and the ``other`` one has deleted or moved.
 
     An entry that is renamed and changed at once counts as removed and added, so that deletion or move misses it.
     ``names`` and ``other_names`` are the certain renames.
     """
-    added = sorted(version.keys() - base.keys() - other.keys() - set(names.values()))
-    added_with = {trait: key for key in added for trait in _traits(key, version[key])}
+    added = version.keys() - base.keys() - other.keys() - set(names.values())
     touched = base.keys() - other.keys() - other_names.keys()
     for table in order.ORDERED:
         shown = keys_of(table, base)
         touched |= order.undone_moves(shown, keys_of(table, other), shown)
-    for key in sorted(touched - version.keys() - names.keys()):
-        likeness = Counter(added_with[trait] for trait in _traits(key, base[key]) if trait in added_with)
-        for new_key, _ in likeness.most_common(1):
-            yield key, new_key
-
-
-def _traits(key: str, value: str) -> list[str]:
-    """List the fields of a table, in a form that is equal only among tables of one kind."""
-    fields = field_merge.fields_of(key, value) or {}
-    return [json.dumps([key.partition(" ")[0], *field]) for field in fields.items()]
+    removed = touched - version.keys() - names.keys()
+    return resembling({key: base[key] for key in removed}, {key: version[key] for key in added})
 
 
 def _order_of(table: Entries, version: Values, names: Mapping[str, str], result: Values) -> list[str]:

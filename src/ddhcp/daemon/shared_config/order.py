@@ -13,7 +13,7 @@ from typing import Final
 
 from ...settings import Entries, dhcp
 from .change_log import Difference
-from .entries import keys_of, renames
+from .entries import keys_of, renames, successors
 from .records import ORDER, Changes, Values
 
 ORDERED: Final = (dhcp.SUBNET, dhcp.CLASS)
@@ -48,13 +48,14 @@ def settled(current: Values, changes: Changes) -> Changes:
         return changes
     result = {key: value for key, value in changes.items() if not key.startswith(ORDER)}
     before, after, as_stored = (part_of(current, each) for each in ({}, changes, result))
+    former = {new: old for old, new in successors(before, after).items()}
     for table in ORDERED:
         wanted = keys_of(table, after)
+        is_renamed = not former.keys().isdisjoint(wanted)  # a move on another node would not know the new name
         if not wanted:
             result[ORDER + table.name] = None
-        elif wanted != keys_of(table, as_stored) or _has_move(keys_of(table, before), wanted):
+        elif is_renamed or wanted != keys_of(table, as_stored) or _has_move(keys_of(table, before), wanted):
             # A former name keeps its place, since an edit on another node may bring it back.
-            former = {new: old for old, new in renames(table, before, after).items()}
             result |= stored(table, [name for key in wanted for name in (key, former.get(key)) if name])
     return result
 
