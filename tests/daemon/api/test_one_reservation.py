@@ -221,15 +221,12 @@ def test_a_partly_padded_mac_address_in_a_file_loads_and_can_be_removed(server, 
 @pytest.mark.slow
 @pytest.mark.parametrize("entry", ['dhcp.deny = ["{}"]', 'reservation = [{{ mac = ["' + OLD + '", "{}"] }}]'])
 def test_a_text_editor_refuses_a_partly_padded_mac_address_unless_it_is_stored(server, entry):
-    def edit(text):
-        server.ask("config-apply", toml=text, source="text", base_version=server.ask("config-show")["version"])
-
     text = entry.format(TYPO)
-    with pytest.raises(ValueError, match=r"^text:2: .* may lack a digit") as refusal:
-        edit(f"\n{text}")
+    with pytest.raises(ValueError, match="may lack a digit") as refusal:
+        server.ask("config-apply", toml=f"\n{text}", from_editor=True)
     assert [each["line"] for each in refusal.value.problems] == [2]
-    server.ask("config-apply", toml=text)
-    edit(f"{text}\ndhcp.lease-time = 900")
+    server.ask("config-apply", toml=text, base_version=server.ask("config-show")["version"])  # a file, after its review
+    server.ask("config-apply", toml=f"{text}\ndhcp.lease-time = 900", from_editor=True)
 
 
 def test_two_new_reservations_with_one_name_get_a_warning(server):

@@ -134,6 +134,23 @@ def test_a_draft_names_the_change_that_it_replaces(cluster):
 
 
 @pytest.mark.slow
+def test_a_form_names_each_field_whose_change_it_replaces(cluster):
+    seen = cluster.run(0, "config-apply", toml=classes("a"))["version"]
+    cluster.run(0, "set-entry", form="class", key="class a", values={"lease-time": "1h", "boot-file": "theirs"})
+    cluster.run(0, "config-set", values={"dns-servers": "10.0.0.53"})
+
+    def warnings(version=seen, **arguments):
+        return cluster.run(0, "set-entry", seen_version=version, dry_run=True, **arguments)["warnings"]
+
+    mine = {"form": "class", "key": "class a", "values": {"name": "b", "lease-time": "2h", "vendor-class": "b"}}
+    assert warnings(**mine) == ["this replaces somebody else's change to lease-time of class a"]
+    assert warnings(1, **mine) == []
+    assert warnings(form="global", values={"options": {"dns-servers": "10.0.0.54"}}) == [
+        "this replaces somebody else's change to options.dns-servers"
+    ]
+
+
+@pytest.mark.slow
 def test_an_order_is_shown_only_after_a_move(cluster):
     cluster.run(0, "config-apply", toml=classes("cams", "phones"))
     add = cluster.run(0, "set-entry", form="class", values={"name": "alarms", "vendor-class": "x"})

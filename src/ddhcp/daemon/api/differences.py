@@ -7,7 +7,7 @@ from ..health.config_status import HOST_KEYS
 from ..shared_config import change_log, entries, labels, order
 from ..shared_config.change_log import Change, Difference
 from ..shared_config.manager import Edit
-from ..shared_config.records import LABEL, RecordMap
+from ..shared_config.records import IPV6, LABEL, RecordMap
 lazy from ...control_protocol import replies
 lazy from .forms.difference import changed_fields
 
@@ -30,6 +30,28 @@ def of_log(shared: RecordMap) -> Iterator[tuple[int, Change, Difference]]:
         before = order.part_of(after, {key: old for key, (old, _) in difference.items()})
         yield version, change, order.as_shown(before, after, difference)
         after = before
+
+
+def replaced_since(version: int | None, edit: Edit) -> Iterator[str]:
+    """Warn of each field that an edit changes, and that somebody else has changed since its author saw ``version``."""
+    if version is None:
+        return
+    try:
+        past = change_log.state_after(edit.before, version)
+    except ValueError:  # the change log does not reach that far back
+        return
+    subjects = {key.removeprefix(IPV6) for key in edit.changes}
+    parts = [part for key in subjects for part in (key, IPV6 + key)]
+    seen = {key: past.value_of(key) for key in parts}
+    current = {key: edit.before.value_of(key) for key in parts}
+    old, theirs, mine = map(entries.joined, (seen, current, {**current, **edit.changes}))
+    new_keys = entries.successors(theirs, mine)
+    for key in sorted(subjects):
+        by_others = {field["name"] for field in changed_fields(key, old.get(key), theirs.get(key))}
+        for field in changed_fields(key, theirs.get(key), mine.get(new_keys.get(key, key))):
+            if field["name"] in by_others:
+                where = key if field["name"] == key else f"{field['name']} of {key}"
+                yield f"this replaces somebody else's change to {where}"
 
 
 def as_json(difference: Difference, version: int, limit: int = MAX_LISTED) -> replies.Difference:

@@ -6,9 +6,8 @@ A rename gives an entry a new key, and its IPv6 part has a key of its own. The r
 from collections.abc import Iterator
 from functools import cache
 
-from . import dual_stack
 from .change_log import changes_of
-from .entries import successors, try_parse
+from .entries import joined, successors, try_parse
 from .records import IPV6, Record, RecordMap, conflict_record, is_concurrent
 
 
@@ -31,9 +30,7 @@ def _missed_removals(before: RecordMap, merged: RecordMap, news: list[Record]) -
         """Return what one edit has renamed; nothing if it has left the change log."""
         logged = (each for each in changes_of(merged) if (each.record.version, each.record.author) == (version, author))
         rows = [row for change in logged for row in change.difference.items()]
-        old = {key: value for key, (value, _) in rows if value and try_parse(key, value)}
-        new = {key: value for key, (_, value) in rows if value and try_parse(key, value)}
-        return successors(dual_stack.join_text(old), dual_stack.join_text(new))
+        return successors(joined({key: old for key, (old, _) in rows}), joined({key: new for key, (_, new) in rows}))
 
     def heir_of(record: Record) -> Record | None:
         """Follow a tombstone through all renames to the entry that exists now."""
@@ -61,7 +58,7 @@ def _orphaned_parts(merged: RecordMap, news: list[Record]) -> Iterator[Record]:
     """Yield a conflict for each IPv6 part that one edit has set, while another has removed or renamed its entry."""
     for key in {each.key.removeprefix(IPV6) for each in news}:
         entry, part = merged.records.get(key), merged.records.get(IPV6 + key)
-        if entry is None or entry.value is not None or part is None or not part.value:
+        if entry is None or entry.value is not None or part is None:
             continue
-        if try_parse(part.key, part.value) and not dual_stack.join_text({part.key: part.value}):
+        if try_parse(part.key, part.value) and not joined({part.key: part.value}):
             yield conflict_record(entry, part._replace(key=key))

@@ -164,6 +164,7 @@ export async function editEntry({ form, title, version, entry = { values: {}, lo
   openChange({
     title,
     version,
+    overtaken: { extra: { seen_version: version } },
     help: `${help.split(/(?<=\.) /)[0]} Separate the items of a list with commas.`,
     offer: (error) => error.about === "address" && error.entered.mac && html`<${Takeover} error=${error} own=${entry.key} />`,
     fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} needed=${needed} inherit=${inherit} error=${error} />`,

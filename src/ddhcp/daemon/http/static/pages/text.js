@@ -22,7 +22,7 @@ const review = ({ toml, version, shown }) => openChange({
   help: "Replaces the shared configuration on all servers.",
   version,
   overtaken: { extra: { edited_from: shown } },
-  request: () => ({ method: "PUT", path: "config", body: { toml, source: "text", prune: true } }),
+  request: () => ({ method: "PUT", path: "config", body: { toml, source: "text", prune: true, from_editor: true } }),
   action: "Apply",
   done: "Configuration applied.",
   onDone: () => draft.set(null),
