@@ -50,7 +50,7 @@ def test_the_status_says_what_happens_when_a_phase_ends(lan, capsys):
     assert "This server declares it down in 1h" in said
     assert "The timer does that in 1h" in said
     declare_down(lan)
-    assert "The takeover is complete in " in shown(Host(lan, 0).ask("status"), capsys)
+    assert shown(Host(lan, 0).ask("status"), capsys).count("10m 14s") == 1  # the wait of the takeover
 
 
 def test_a_takeover_is_not_dated_by_a_subnet_without_free_addresses():
