@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 
 from ddhcp.core import dotted
 from ddhcp.daemon.http import devices
-from support.browser import PHONE, change, chromium, confirm, fill, go, press, review, visit
+from support.browser import PHONE, change, chromium, confirm, edit_text, fill, go, press, retry, review, visit
 from support.hosts import Switch
 from support.managed_lan6 import TOKEN, ManagedLan6
 from support.virtual_lan import mac
@@ -65,13 +65,6 @@ def classes(lan):
     return [each.name for each in lan.nodes[0].config.policy.classes]
 
 
-def edit_text(page, edit):
-    go(page, "text")
-    editor = page.get_by_label("Shared configuration")
-    expect(editor).to_have_value(re.compile("subnet"))
-    editor.fill(edit(editor.input_value()))
-
-
 def test_a_draft_meets_a_newer_version_and_keeps_its_order_and_its_deletion(lan, page):
     other = lan.servers[1]
     edit_text(page, lambda text: text.replace("axis", "sony") + '[[class]]\nname = "printers"\nvendor-class = "hp"\n')
@@ -91,22 +84,6 @@ def test_a_draft_meets_a_newer_version_and_keeps_its_order_and_its_deletion(lan,
     press(page, "Undo")
     expect(shown).to_contain_text(re.compile("so this undoes it.*2h", re.DOTALL))
     assert lan.nodes[0].lease_time_s == 7200
-
-
-def retry(page, action, path):
-    """Press a dialog's last button, lose the answer, and press it again. Returns the notice."""
-    expect(page.locator("#change [type=submit]")).to_have_text(action)
-
-    def lose(route):
-        assert route.fetch().ok
-        route.abort()
-
-    page.route(f"**/api/v1/{path}", lose, times=1)
-    press(page, action)
-    expect(page.locator("#change .error")).to_contain_text("safe to try again")
-    press(page, action)
-    expect(page.locator("#change")).to_have_count(0)
-    return page.locator("#notice")
 
 
 @pytest.mark.repetition

@@ -117,6 +117,30 @@ def change(page, opener, values=None):
     return confirm(page)
 
 
+def edit_text(page, edit):
+    """Open the configuration as text, and replace it with the result of ``edit``."""
+    go(page, "text")
+    editor = page.get_by_label("Shared configuration")
+    expect(editor).to_have_value(re.compile("subnet"))
+    editor.fill(edit(editor.input_value()))
+
+
+def retry(page, action, path):
+    """Press a dialog's last button, lose the answer, and press it again. Returns the notice."""
+    expect(page.locator("#change [type=submit]")).to_have_text(action)
+
+    def lose(route):
+        assert route.fetch().ok
+        route.abort()
+
+    page.route(f"**/api/v1/{path}", lose, times=1)
+    press(page, action)
+    expect(page.locator("#change .error")).to_contain_text("safe to try again")
+    press(page, action)
+    expect(page.locator("#change")).to_have_count(0)
+    return page.locator("#notice")
+
+
 def watch_glides(page):
     """Record the devices that glide in the picture of a mesh. A busy machine could miss the animation itself."""
     page.evaluate(_WATCH_GLIDES)
