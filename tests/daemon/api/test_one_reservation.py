@@ -209,6 +209,8 @@ def test_a_partly_padded_mac_address_in_a_file_loads_and_can_be_removed(server, 
     assert "row 2: '3c:d9:2b:1:00:13' may lack" in server.ctl("reserve", "--import", str(sheet), status=2)
     with pytest.raises(ValueError, match=r"^mac: .* may lack a digit"):
         add(server, mac=TYPO, address="10.0.0.9")
+    with pytest.raises(ValueError, match=r"^reservation .* may lack a digit"):  # the remembered name is no label
+        server.ask("reserve-host", mac=TYPO, address="10.0.0.9", device_name="tv")
     text = f'dhcp.deny = ["{TYPO}"]\nreservation = [{{ mac = "{TYPO}", address = "10.0.0.9" }}]'
     assert sum("may lack a digit" in each for each in server.ask("config-merge", toml=text)["warnings"]) == 2
     server.ctl("reserve", "--import", str(sheet))

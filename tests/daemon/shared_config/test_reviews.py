@@ -471,6 +471,16 @@ def test_a_new_mac_address_conflicts_with_an_edit_of_the_ipv6_part(cluster, addr
 
 
 @pytest.mark.slow
+def test_edits_of_one_side_alone_are_no_conflict(cluster):
+    both = '[[subnet]]\nnetwork = "fd00::/64"\n' + host(PRINTER, 'address = ["10.0.0.9", "fd00::9"]')
+    cluster.run(0, "config-apply", toml=classes("a") + both)
+    cluster.run(0, "config-remove", keys=["class a"])
+    again = "config-merge", {"toml": classes("a")}
+    only_ipv6 = "unreserve-host", {"mac": PRINTER, "address": "10.0.0.9"}
+    assert conflicts_after_split(cluster, [], [again, *RENAME, only_ipv6]) == {}
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "rounds"), [(1, 40)])
 def test_edits_on_both_sides_of_a_partition_lose_nothing_unnamed(cluster, seed, rounds):
     rng = random.Random(seed)
