@@ -11,7 +11,7 @@ import pytest
 from ddhcp.core.effects import KeepPast, SavePast
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import PRESENT, HistoryQuery, read_periods
-from ddhcp.store.periods import UNKNOWN_NODE, HistoryRow, combined, end_mark
+from ddhcp.store.periods import BREAK_S, MARK_S, UNKNOWN_NODE, HistoryRow, combined, end_mark
 from support.history_lan import DAY_S, replace_clocks
 from support.stores import committed, count_periods, load_store, past
 
@@ -99,7 +99,7 @@ def store(tmp_path, clock):
 
 def entry(at, until, mac=PHONE):
     """Return a recent row: an ACK, or an exact end if ``until`` is ``at``."""
-    return SavePast((end_mark(1, mac, at) if at == until else HistoryRow(1, mac, at, at, until))[:9], True)
+    return SavePast((end_mark(1, mac, at) if at == until else HistoryRow(1, mac, at, at, until)), True)
 
 
 def copy(began_at, heard_at, ended_at, mac=PHONE, node=b""):
@@ -296,3 +296,31 @@ def test_a_copy_of_a_long_period_joins_it_across_the_brief_leases_of_a_duplicate
     store.commit([copy(0, 100, 900), *(copy(at, at + 5, at + 5, LAPTOP) for at in (10, 20, 30))])
     store.commit([copy(200, 200, 990)])
     assert periods(store, PHONE) == [(0, 990)]
+
+
+def test_a_row_that_has_missed_a_release_does_not_stand_for_the_copy_of_the_next_lease(store):
+    store.commit([copy(10.9, 11.8, 99), copy(10, 11, 11), copy(11, 11, 99)])
+    assert periods(store) == [(10, 11), (11, 99)]
+
+
+def test_an_answer_bridges_a_break_whose_end_mark_was_dated_by_another_clock_and_rounded(store, clock):
+    clock.uptime_s = 2 * DAY_S
+    renewed_at = 100.8
+    marked_at = BOOTED_AT + renewed_at - BREAK_S - 2.6
+    store.commit([copy(0, 0, 900), past(1, PHONE, marked_at, marked_at, marked_at - MARK_S)])
+    copied = (row.with_times(lambda at: int(at) - BOOTED_AT) for row in read_periods(store.path, HistoryQuery(None)))
+    assert times(combined([*copied, HistoryRow(1, PHONE, renewed_at, renewed_at, 990)], bridges=True)) == [(0, 990)]
+
+
+@pytest.mark.parametrize(("brief_at", "ended_at"), [(11, 99), (14, 14)])
+def test_a_brief_lease_ends_a_period_only_if_no_clock_can_have_put_it_after_the_last_ack(brief_at, ended_at):
+    rows = [HistoryRow(1, PHONE, 10.8, 10.8, 99), HistoryRow(1, PHONE, brief_at, brief_at, brief_at)]
+    assert times(combined(rows)) == [(10.8, ended_at)]
+
+
+def test_a_copy_in_whole_seconds_moves_an_upper_limit_by_less_than_a_second(store, clock):
+    clock.uptime_s = 2 * DAY_S
+    at = BOOTED_AT + 50.5
+    store.commit([copy(0, 0, 900), past(1, PHONE, at, at, at - MARK_S), copy(50.7, 50.7, 990)])
+    copied = (row.with_times(lambda at: int(at) - BOOTED_AT) for row in read_periods(store.path, HistoryQuery(None)))
+    assert times(combined(copied)) == [(0, 50), (50, 990)]

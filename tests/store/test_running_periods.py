@@ -104,9 +104,9 @@ def test_a_port_that_becomes_known_begins_no_period(store):
 
 
 @pytest.mark.parametrize(
-    ("nodes", "named"), [([b"cellar"], b"cellar"), ([UNKNOWN_NODE], b"attic"), ([b"", b"cellar"], b"")]
+    ("nodes", "named"), [([b"cellar"], b"cellar"), ([UNKNOWN_NODE], b"attic"), ([b"", b"cellar"], b"cellar")]
 )
-def test_a_period_names_this_server_or_else_the_last_that_is_known(store, nodes, named):
+def test_a_period_names_the_last_server_that_is_known(store, nodes, named):
     for at, node in enumerate(nodes, 500):
         store.commit([ack(at=at, node=node)])
     assert [row.node for row in read_periods(store.path, HistoryQuery(1))] == [named]
@@ -151,3 +151,13 @@ def test_a_peer_copies_a_running_period_by_its_age_while_the_clock_may_be_unset(
 def test_a_peer_copies_a_period_that_has_ended_since_although_it_was_heard_of_before(store):
     store.commit([end()])
     assert [len(read_periods(store.path, HistoryQuery(None, BOOTED_AT + since))) for since in (500, 650)] == [1, 0]
+
+
+@pytest.mark.parametrize(
+    ("mac", "state", "ended_at"), [(PHONE, "leased", 600), (LAPTOP, "leased", 900), (PHONE, "released", 900)]
+)
+def test_the_end_of_a_lease_without_a_period_ends_only_the_copied_period_of_its_device(store, mac, state, ended_at):
+    lease = replace(LEASE, address=2, state=state)
+    store.commit([SaveLease(lease), past(2, mac, BOOTED_AT + 10, BOOTED_AT + 10, BOOTED_AT + 900)])
+    store.commit([SaveLease(replace(end().lease, address=2))])
+    assert times(store, 2) == [(10, 10, ended_at)]

@@ -12,6 +12,7 @@ from operator import attrgetter
 
 MARGIN_S = 3600  # the longest break between two leases that a period may hide
 TOGETHER_S = 120  # for which two servers must run for one to learn what the other knows
+UNORDERED_S = 1  # within which no server can tell which side of a split has leased an address last
 ROUNDING_S = 3  # the answers have whole seconds, and so have the messages between servers
 
 
@@ -89,8 +90,9 @@ class Judge:
                     until = min(until, ack.until)  # an ACK replaces the last one
                     start = max(first, ack.at + self._blur_s)
                     end = min(last, min(until, ack.holding.ends_at, now) - self._blur_s)
-                    if start <= end and self._must_know(server, ack, now):
-                        assert _covers(named, start, end), f"a running lease is missing: {ack}; {case}"
+                    if start <= end and self._must_know(server, ack, now) and not _covers(named, start, end):
+                        rivals = [each for each in messages if self._are_unordered(ack, each)]
+                        assert rivals, f"a running lease is missing: {ack}; {case}"
                 allowed = [self._allowed(server, ack, messages, now, MARGIN_S) for ack in acks]
                 for period in own:
                     # An end that is not exact may be late by any time, but not past the next device.
@@ -115,9 +117,16 @@ class Judge:
             if later.at >= until:
                 break
             sooner = later.at + (margin_s if later.mac == ack.mac else 0)
-            if sooner < until and self._must_know(server, later, now):
+            if sooner < until and self._must_know(server, later, now) and not self._are_unordered(ack, later):
                 until = sooner
         return ack.at - self._blur_s, until + self._blur_s
+
+    def _are_unordered(self, ack, other):
+        """Whether both sides of a split have leased the address to two devices within a second: the third condition."""
+        if other.holding is None or other.mac == ack.mac or abs(other.at - ack.at) > UNORDERED_S:
+            return False
+        cuts = (cut for cut in self.cuts if cut.began_at <= ack.at <= cut.ended_at)
+        return any((cut.server == ack.server) != (cut.server == other.server) for cut in cuts)
 
     def _must_know(self, server, message, now):
         """Whether a server took part in a message, or ran beside one that knew of it, then or when it next started."""

@@ -96,15 +96,12 @@ class Daemon:
         api = build_api(node, self, log.recent, self._clock)
         self.cluster = api.cluster
         self.recorder = recorder.HistoryRecorder(node, self.runner.store, api.host_names, self._clock)
-        self.history = query.History(
-            node,
-            self.recorder,
-            self.store.path,
-            lambda work: settled(work()),
-            self.cluster,
-            self._clock,
-            self.stored.history_until,
+        queries = query.History(
+            node, self.recorder, self.store.path, lambda work: settled(work()), self.cluster, self._clock
         )
+        copies = backfill.HistoryBackfill(node, self.recorder, self.cluster, self.stored.history_until)
+        self.history = SimpleNamespace(answer=queries.answer, backfill=copies)
+        self._timed = self.cluster.history.requests, self.recorder, copies
         self.runner.on_rows = self.recorder.on_rows
         self.runner.on_memo = self.cluster.receive
         self._node = node
@@ -119,8 +116,8 @@ class Daemon:
     def wake(self, now):
         if self._node_due_at <= now:
             self.runner.feed(e.Wake(), now)
-        self.cluster.history.requests.run(now)
-        self.history.run(now)
+        for part in self._timed:
+            part.run(now)
 
     def commit(self, now):
         self.runner.flush()
@@ -129,7 +126,7 @@ class Daemon:
             self.runner.flush()
         due_at = self._node.deadline()
         self._node_due_at = math.inf if due_at is None else due_at
-        self.due_at = min(self._node_due_at, self.history.deadline(), self.cluster.history.requests.deadline())
+        self.due_at = min(self._node_due_at, *(part.deadline() for part in self._timed))
 
 
 def _reraise(error):

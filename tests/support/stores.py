@@ -18,7 +18,7 @@ def committed(path: Path, *effects: StoreEffect) -> None:
 
 def past(*fields, is_since_boot: bool = False, **details) -> SavePast:
     """Return the effect that adds a row to the history. The arguments are those of a ``HistoryRow``."""
-    return SavePast(HistoryRow(*fields, **details)[:9], is_since_boot)
+    return SavePast(HistoryRow(*fields, **details)[:], is_since_boot)
 
 
 def add_old_periods(path: Path, count: int) -> None:

@@ -98,7 +98,7 @@ def test_history_and_alert_urls_are_copied(lan):
     copied = attic.history.copy(partner, HistoryQuery(None), lambda page, _: rows.extend(page), lan.now)
     assert result_of(lan, copied) is Outcome.COMPLETE
     assert len(rows) == len(set(rows)) > 10
-    found, silent = result_of(lan, attic.query_history(HistoryQuery(rows[0].mac), lan.now))
+    found, silent = result_of(lan, attic.history.query([partner], HistoryQuery(rows[0].mac), lan.now))
     assert not silent
     assert {each.mac for each in found[partner]} == {rows[0].mac}
     reload(lan.servers[1], "alerts.share-urls = true")

@@ -22,6 +22,7 @@ from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.cluster.history_exchange import HistoryExchange
 from ddhcp.daemon.cluster.requests import RoundTrips
+from ddhcp.daemon.history.backfill import HistoryBackfill
 from ddhcp.daemon.history.query import History
 from ddhcp.daemon.history.recorder import PRUNE_INTERVAL_S, HistoryRecorder
 from ddhcp.daemon.runtime.deferred import settled
@@ -31,6 +32,7 @@ from ddhcp.settings import schema
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
 from ddhcp.store.history import CLOCK, PRESENT, HistoryQuery, read_periods
 from ddhcp.store.periods import HistoryRow, end_mark
+from ddhcp.store.schema import PERIOD_COLUMNS
 from ddhcp.swarm import MAX_MEMO_BYTES
 from ddhcp.system.clock import boot_time
 from support.api_host import CONFIG, SERVER_ID, client, lease
@@ -63,9 +65,9 @@ def test_history_is_queried_by_address_mac_and_time(tmp_path: Path) -> None:
     assert [row.mac for row in read(path, ADDRESS)] == [PRINTER, PHONE]
 
 
-def test_a_reassignment_ends_the_previous_lease_at_its_last_renewal(tmp_path: Path) -> None:
+def test_a_reassignment_is_the_upper_limit_of_an_open_period(tmp_path: Path) -> None:
     committed(tmp_path / "store", seen(100), seen(150), seen(300, PRINTER))
-    assert read(tmp_path / "store", ADDRESS)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 150)
+    assert read(tmp_path / "store", ADDRESS)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 300)
 
 
 def test_a_move_to_another_port_begins_a_new_period(tmp_path: Path) -> None:
@@ -91,13 +93,15 @@ def test_an_open_period_of_an_earlier_version_gets_the_end_that_its_stored_lease
     ]
     periods = (past(address, PHONE, 100, 100, None) for address in (1, 2, 3, 4, slot))
     committed(path, *map(f.SaveLease, leases), *periods)
+    with closing(sqlite3.connect(path)) as db:  # as version 0.15 has left it
+        db.executescript("drop view running;" + "".join(f"alter table lease drop {x};" for x in PERIOD_COLUMNS))
     load_store(path)
     ends = [row.ended_at for row in sorted(read(path, PHONE), key=lambda row: row.address)]
     assert ends == [pytest.approx(time.time() + 4200, abs=60), 100, 100, 100, None]
 
 
 def test_a_start_does_not_search_the_whole_history_for_open_periods(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr("ddhcp.store.migrations.open_periods._END", "delete from past")
+    monkeypatch.setattr("ddhcp.store.migrations.period_columns._END_OPEN", "delete from past")
     committed(tmp_path / "store", seen(100, until=200))
     assert not load_store(tmp_path / "store").skipped
     assert count_periods(tmp_path / "store") == 1
@@ -161,7 +165,7 @@ class Recording(Cluster):
         replace_clocks(patch, self.time, self.time)
         self.stores = [SqliteStore(directory / f"store{number}") for number in range(3)]
         self.deaf: set[int] = set()  # the nodes whose stores miss all rows
-        self.queries: dict[int, History] = {}
+        self.backfills: dict[int, HistoryBackfill] = {}
         self.recorders = [self._attach(number) for number in range(3)]
         perform = self.swarm._perform
 
@@ -183,13 +187,13 @@ class Recording(Cluster):
         recorder = HistoryRecorder(host.node, lambda effect: store.commit([effect]), host.api.host_names, self.time)
         queries = History(host.node, recorder, store.path, lambda work: settled(work()), host.api.cluster, self.time)
         host.history = queries.answer  # type: ignore[attr-defined]
-        self.queries[number] = queries
+        self.backfills[number] = HistoryBackfill(host.node, recorder, host.api.cluster, 0.0)
         return recorder
 
     def run_timers(self, seconds: int) -> None:
         for _ in range(seconds):
             pass_time(self, 1)
-            for each in self.queries.values():
+            for each in (*self.recorders, *self.backfills.values()):
                 each.run(self.time())
 
     def keep(self, retention_s: int) -> None:
@@ -293,12 +297,6 @@ def test_a_long_history_with_ports_arrives_whole_although_datagrams_are_lost(clu
     assert [row["circuit_id"] for row in answer["history"]] == ["00:04", *(f"Gi1/0/{n}" for n in range(400, 0, -1))]
 
 
-def test_the_copy_of_an_open_period_ends_although_its_node_never_says_so(cluster: Recording) -> None:
-    cluster.recorders[0].copy(cluster.swarm.addresses[1], [HistoryRow(ADDRESS, PHONE, 100, 200, None)], 0.0)
-    (row,) = read(Path(str(cluster.stores[0].path)), ADDRESS)
-    assert row.ended_at == 200 + KEYED.lease_time_s + KEYED.renewal_slack_s
-
-
 @pytest.mark.slow
 def test_a_returning_node_also_copies_an_older_entry_that_may_stand_for_a_missed_renewal(cluster: Recording) -> None:
     cluster.swarm.run_for(2 * KEYED.renewal_slack_s)
@@ -314,7 +312,7 @@ def test_a_returning_node_also_copies_an_older_entry_that_may_stand_for_a_missed
 def test_a_node_whose_history_was_damaged_copies_it_again(cluster: Recording) -> None:
     cluster.run_timers(12)
     cluster.stores[1].commit([seen(100), seen(200, is_end=True)])
-    cluster.queries[0].backfill.start_over()
+    cluster.backfills[0].start_over()
     cluster.run_timers(12)
     assert len(read(Path(str(cluster.stores[0].path)), ADDRESS)) == 1
 

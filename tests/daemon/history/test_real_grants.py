@@ -2,6 +2,7 @@
 
 import sqlite3
 from contextlib import ExitStack, closing
+from dataclasses import replace
 
 import pytest
 
@@ -22,6 +23,7 @@ from support.virtual_lan import FIRST_SERVER, VirtualLan, mac
 HOUR_S = 3600
 NIGHT_S = 12 * HOUR_S
 LEASE_S = 600
+MOVED = Policy(reservations=(Reservation((mac(1),), address=POOL.prefix + 20),))
 
 
 class Site(HistoryLan):
@@ -776,7 +778,7 @@ def test_an_entry_that_names_no_server_does_not_hide_one():
 
 def test_two_servers_that_have_served_a_device_name_the_same_one():
     def named(*reports):
-        rows = (HistoryRow(1, b"m", *times, None, node=name, is_first_hand=True) for name, *times in reports)
+        rows = (HistoryRow(1, b"m", *times, None, node=name) for name, *times in reports)
         return combined(rows)[0].node
 
     # A peer reports whole seconds, so its row seems to begin first.
@@ -922,3 +924,109 @@ def test_a_late_page_of_a_peers_recent_rows_is_dated_by_its_clock_if_that_can_be
     clock = HistoryRow(CLOCK, bytes(6), PRESENT, 1000 * (lan.time() - 2 + error_s), None)
     daemon.recorder.copy(bytes(16), [clock, HistoryRow(POOL.prefix, mac(1), PRESENT, PRESENT, PRESENT + 9000)], now - 3)
     assert [each.began_at for each in entries] == [pytest.approx(now - 2 + late_s, abs=0.01)]
+
+
+def test_a_release_beyond_a_cut_is_not_dated_by_the_end_of_the_cut(site):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(100)
+    lan.partition()
+    lan.run_for(100)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.run_for(200)
+    lan.partition(False)
+    lan.run_for(100)
+    assert lan.periods(1, 1, fields=("began_at", "ended_at", "at_most")) == about(came_at, left_at, False)
+
+
+def test_a_release_in_a_servers_absence_is_not_dated_by_its_return(site):
+    lan = site(2)
+    lan.lease(1, at=0)
+    lan.crash(1)
+    lan.run_for(100)
+    lan.give_back(1, at=0)
+    lan.lease(1, at=0)
+    lan.run_for(100)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.run_for(2 * LEASE_S)
+    lan.start(1)
+    assert lan.periods(1, 1, fields=("ended_at", "at_most"))[-2:] == about(left_at, False)
+
+
+def test_a_lease_that_ran_out_in_a_power_cut_has_no_exact_end_when_its_device_takes_another_address(site):
+    lan = site(1)
+    lan.lease(1)
+    former = dotted(lan.held[1])
+    lan.crash(0)
+    lan.run_for(2 * LEASE_S)
+    lan.power_on(0, error_s=-2 * LEASE_S)  # so the stored lease seems to run
+    lan.launch(0, replace(lan.nodes[0].config, policy=MOVED))
+    lan.set_clock(0)
+    lan.run_for(30)
+    lan.lease(1)
+    lan.run_for(2)
+    assert [period["at_most"] for period in lan.history(0, former)] == [True]
+
+
+def test_a_running_lease_ends_exactly_when_its_device_takes_another_address(site):
+    lan = site(1)
+    came_at = lan.lease(1)
+    lan.run_for(100)
+    lan.reconfigure(policy=MOVED)
+    moved_at = lan.lease(1)
+    assert lan.periods(0, 1, fields=("began_at", "ended_at", "at_most"))[:3] == about(came_at, moved_at, False)
+
+
+def test_a_devices_own_release_is_exact_after_a_restart_too(site):
+    lan = site(1)
+    lan.lease(1)
+    lan.reboot_servers()
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    assert lan.periods(0, 1, fields=("ended_at", "at_most")) == about(left_at, False)
+
+
+@pytest.mark.parametrize("last", [0, 1])
+def test_of_two_devices_that_the_sides_of_a_split_serve_over_a_second_apart_the_later_stays(phone, last):
+    phone.machines[last].skew_s = -0.4
+    phone.run_for(100)
+    phone.partition()
+    phone.run_for(100)
+    phone.lease(1, at=1 - last)
+    phone.run_for(1.5)
+    came_at = phone.lease(2, at=last)
+    phone.partition(False)
+    phone.run_for(100)
+    for asked in (0, 1):
+        assert phone.periods(asked, 1)[1:] + phone.periods(asked, 2) == about(came_at, came_at, None)
+
+
+@pytest.mark.parametrize("at", [0, 1])
+def test_a_release_ends_a_period_that_a_new_server_has_only_copied(site, at):
+    lan = site(2, lease_s=DAY_S)
+    came_at = lan.lease(1, at=0)
+    lan.reboot_servers()  # so the new server learns of no ACK
+    lan.crash(1)
+    lan.new_machine(1, HOUR_S)
+    lan.start(1)
+    lan.run_for(200)
+    left_at = lan.time()
+    lan.give_back(1, at=at)
+    assert lan.periods(lan.alone(1), 1, fields=("began_at", "ended_at", "at_most")) == about(came_at, left_at, at == 0)
+
+
+@pytest.mark.parametrize("verdict", ["retire", "declare_down"])
+def test_a_release_that_waits_for_a_dead_partner_is_not_dated_by_the_operators_verdict(site, verdict):
+    lan = site(3, lease_s=HOUR_S)
+    came_at = lan.lease(1, at=0)
+    lan.run_for(100)
+    lan.crash(1)
+    lan.run_for(200)
+    left_at = lan.time()
+    lan.give_back(1, at=0)
+    lan.run_for(200)
+    getattr(lan, verdict)(1, at=0)
+    lan.run_for(100)
+    assert lan.periods(2, 1) == about(came_at, left_at)

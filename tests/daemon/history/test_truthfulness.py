@@ -342,6 +342,11 @@ def test_each_servers_history_matches_what_the_devices_were_told(story, tmp_path
     play(1000 * int(SEED) + number, tmp_path, monkeypatch, hours * HOUR_S)
 
 
+@pytest.mark.slow
+def test_the_history_stays_true_for_a_day_that_is_cheap_to_play(tmp_path, monkeypatch):
+    play(77301033, tmp_path, monkeypatch, DAY_S)
+
+
 @pytest.mark.repetition
 @pytest.mark.parametrize("number", range(20, 40))
 def test_the_history_stays_true_for_days(number, tmp_path, monkeypatch):

@@ -13,7 +13,7 @@ import math
 from ...primitives.identifiers import Address
 from ..instants import LONG_AGO
 from ..records import StoredPeriod
-from ..state.component import Component, State
+from ..state.component import Component
 from ..state.lease import KEPT, LEASED, ROUNDING_S, Lease, LeaseState
 
 
@@ -25,39 +25,32 @@ def _ack_ends_at(lease: Lease) -> float:
 class Periods(Component):
     """Decides when a lease's period begins and ends."""
 
-    def __init__(self, state: State) -> None:
-        super().__init__(state)
-        self._paused_at = LONG_AGO
-
-    def note_pause(self, now: float) -> None:
-        """Note that the clock has stood still, which hides when the earlier ACKs were."""
-        self._paused_at = now
-
     def note_ack(self, lease: Lease, at: float, seconds: int, now: float) -> None:
         """Note an ACK by any member, unless a later one is known."""
-        goes_on = self._knows_ack(lease) and not self._may_have_missed_break(lease, at, now)
+        goes_on = self._goes_on(lease, at, now)
         lease.note_ack(at, seconds)
         if lease.last_ack_at == at and not goes_on:
             lease.acked_since = at
             lease.recorded_until = lease.ended_at = LONG_AGO
 
     def _knows_ack(self, lease: Lease) -> bool:
-        """Return whether the last ACK of a lease's period can be dated."""
-        return lease.last_ack_s > 0 and lease.acked_since > LONG_AGO and lease.last_ack_at > self._paused_at
+        """Return whether the last ACK of a lease's period can be dated. A clock that has stood still hides that."""
+        is_dated = lease.last_ack_at > self._context.absence.clock_resumed_at
+        return is_dated and lease.last_ack_s > 0 and lease.acked_since > LONG_AGO
 
-    def _may_have_missed_break(self, lease: Lease, at: float, now: float) -> bool:
-        """Return whether a lease may have ended between its last known ACK and another one ``at`` a time."""
+    def _goes_on(self, lease: Lease, at: float, now: float) -> bool:
+        """Return whether this node would have seen a lease end between its last known ACK and the time ``at``."""
         last_at = lease.last_ack_at
-        if at <= last_at + ROUNDING_S:
+        if not self._knows_ack(lease) or at > last_at + lease.last_ack_s + ROUNDING_S:
             return False
-        if at > last_at + lease.last_ack_s + ROUNDING_S:
+        if at <= last_at + ROUNDING_S:
             return True
         for peer in self._peers.partners.values():
             # Beside a partner that is dead for weeks, each renewal would add a period.
             is_dead = peer.is_silent_everywhere(self._context.config.heartbeat_s, now)
             if not is_dead and (peer.is_unreachable or max(peer.in_contact_since, peer.restarted_at) > last_at):
-                return True
-        return False
+                return False
+        return True
 
     def is_unrecorded(self, lease: Lease) -> bool:
         """Return whether a lease's row fails to allow for its last ACK, or allows for more than the slack.
@@ -73,25 +66,29 @@ class Periods(Component):
         if self._knows_last_ack(lease):
             lease.ended_at = min(lease.expires_at, _ack_ends_at(lease))
 
-    def note_released(self, lease: Lease, now: float) -> None:
-        """Note that this node has accepted a lease's release."""
-        if lease.ended_at == LONG_AGO:
+    def note_released(self, lease: Lease, now: float, *, is_by_client: bool) -> None:
+        """Note that a lease is ended early. Unless its client says so, it may have been over long before."""
+        if lease.ended_at == LONG_AGO and (is_by_client or self._goes_on(lease, now, now)):
             lease.ended_at = now
 
     def note_freed(self, lease: Lease, former: Lease, now: float) -> None:
         """When a member's record frees the address of a lease, pass its period on to the ``former`` binding."""
+        if former.state is LeaseState.RELEASED and self._knows_last_ack(lease):  # a record has no age
+            self.note_released(lease, now, is_by_client=False)
         former.acked_since = lease.acked_since
         former.ended_at = lease.ended_at
-        if former.state is LeaseState.RELEASED and self._knows_last_ack(lease):
-            self.note_released(former, now)
 
     def _knows_last_ack(self, lease: Lease) -> bool:
-        """Return whether every member would have told this node of a later ACK than the known one."""
+        """Return whether every member would have told this node at once of a later ACK, or of a release."""
         last_at = lease.last_ack_at
         replicas = self._replica_sets.at(lease.address)
-        if not self._knows_ack(lease) or replicas.uncompared or self._ledger.leases_end_at > last_at:
+        if (
+            not self._knows_ack(lease)
+            or replicas.uncompared
+            or max(self._ledger.leases_end_at, replicas.left_at) > last_at
+        ):
             return False
-        if any(peer.is_unreachable or peer.restarted_at > last_at for peer in replicas.peers):
+        if any(x.is_unreachable or max(x.in_contact_since, x.restarted_at) > last_at for x in replicas.peers):
             return False
         return not self._may_run_elsewhere(lease.address)
 
