@@ -192,6 +192,13 @@ def test_edit_shows_the_difference_before_it_applies(server, answers, monkeypatc
 
 
 @pytest.mark.slow
+def test_edit_refuses_a_mistyped_mac_address(server, answers, monkeypatch):
+    editor(monkeypatch, '$a [labels]\\n"3c:d9:2b:1:00:13" = "TV"')
+    answers("n\n")
+    assert "may lack a digit" in server.ctl("config", "edit", status=2)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("script", "why"), [("d", "empty"), ("q1", "ended with status 1"), ("s/1h/2h/", "cancelled")])
 def test_an_abandoned_edit_changes_nothing(server, answers, monkeypatch, script, why):
     editor(monkeypatch, script)
