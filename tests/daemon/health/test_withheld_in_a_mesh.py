@@ -1,10 +1,11 @@
 """The status of a mesh node tells one story about withheld addresses: why, how many, whose, and until when."""
 
+import random
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from support.api_host import Host
 from support.virtual_mesh import MESH, VirtualMesh
@@ -23,9 +24,9 @@ def named_mesh():
     return mesh
 
 
-def told(mesh):
-    """Return the first node's count of withheld addresses, and the texts of its findings."""
-    status = Host(mesh, 0).status()
+def told(mesh, number=0):
+    """Return a node's count of withheld addresses, and the texts of its findings."""
+    status = Host(mesh, number).status()
     addresses = status["addresses"]
     return addresses["free"] - addresses["available"], {each["name"]: each["text"] for each in status["problems"]}
 
@@ -58,9 +59,27 @@ def test_a_retirement_that_awaits_another_node_says_so():
     mesh.split(0)
     mesh.live(2 * LEASE_S)
     mesh.stopped.add(2)
-    text = "The addresses of mill stay withheld until cafe is heard or retired too"
+    text = "The addresses of mill stay withheld until cafe is heard again or retired too"
     assert text in Host(mesh, 0).ask("retire", node="mill")["takeover"]
     assert text in told(mesh)[1]["nodes-missing"]
+
+
+@pytest.mark.slow
+def test_a_full_side_names_one_command_and_counts_once_also_on_a_newcomer():
+    mesh = named_mesh()
+    mesh.split(1, 2)
+    mesh.add(Node(CONFIG, random.Random(3)))
+    mesh.restart(3)
+    mesh.live(20)
+    mesh.arrive(*[3, 0] * 20, gap_s=0)
+    mesh.live(2 * LEASE_S)
+    for number, end in ((0, "That ends within 7d"), (3, "The status of a node that was there before")):
+        count, texts = told(mesh, number)
+        assert [name for name, text in texts.items() if "are withheld for" in text] == ["nodes-missing"]
+        assert f"{count} free addresses are withheld for " in texts["nodes-missing"]
+        assert end in texts["nodes-missing"]
+        assert "ddhcpctl retire" in texts["clients-unanswered"]
+        assert not any("peer-down" in text for text in texts.values())
 
 
 @pytest.mark.slow

@@ -1,11 +1,13 @@
 """Describe the addresses that silent mesh nodes keep: how many, whose, why, and until when."""
 
+from collections.abc import Sequence
 from itertools import islice
 
 from ...console.durations import at_most
 from ...console.phrases import listed
 from ...core import Node
 from ...core.inspection.supply import Counter
+from ...core.views import PeerView
 from ...primitives.identifiers import NodeIdentity
 from .subnets import node_name
 
@@ -17,23 +19,30 @@ def awaited_heirs_text(node: Node, dead: NodeIdentity, now: float) -> str | None
         return None
     return (
         f"The addresses of {node_name(node, dead)} stay withheld until {listed(heirs)} "
-        f"{'is' if len(heirs) == 1 else 'are'} heard or retired too, since they may be in use there."
+        f"{'is' if len(heirs) == 1 else 'are'} heard again or retired too, since they may be in use there."
     )
 
 
-def withheld_text(node: Node, available: Counter, now: float) -> str:
+def withheld_text(node: Node, available: Counter, missing: Sequence[PeerView], now: float) -> str:
     """Say how many addresses the missing nodes keep, why, and until when. The count is that of the status's totals."""
     shares = node.subnets.supply.silent_shares
     keepers = shares.keepers(now)
-    if not keepers:
+    # A node that has joined in a split knows the other side only by hearsay, and times no silence.
+    unmet = [] if node.inspect.totals().is_learning else [peer.address for peer in missing if peer.state == "unheard"]
+    if not keepers and not unmet:
         return ""
     count = sum(view.usage.free - available(view.usage) for view in node.subnets.views(now))
+    if not keepers and not count:
+        return ""
     addresses = f"{count:,} free {'address' if count == 1 else 'addresses'}" if count else "Addresses"
-    names = listed(sorted(node_name(node, address) for address in keepers))
-    left_s = max(map(shares.ends_at, keepers.values())) - now
+    names = listed(sorted(node_name(node, address) for address in keepers or unmet))
+    end = "The status of a node that was there before this one says until when."
+    if keepers:
+        left_s = max(map(shares.ends_at, keepers.values())) - now
+        end = f"That ends within {at_most(left_s)}, if this node keeps running."
     texts = [
         f"{addresses} {'is' if count == 1 else 'are'} withheld for {names}: a missing node may still be leasing "
-        f"its blocks and its share of the pool. That ends within {at_most(left_s)}, if this node keeps running.",
+        f"its blocks and its share of the pool. {end}",
         *islice(filter(None, (awaited_heirs_text(node, address, now) for address in keepers)), 1),
     ]
     return " ".join(texts)
