@@ -132,8 +132,28 @@ def test_nor_does_one_that_follows_a_late_discover_from_the_new_port(policy):
 @on_each_link
 def test_a_late_discover_with_rapid_commit_frees_nothing(policy):
     lan, _ = plugged_in(replace(policy, rapid_commit=True))
-    assert any(lan.kinds(c.DISCOVER, LAPTOP, at, o80=b"", **at_port(PLAIN_PORT)) == {c.ACK} for at in (1, 0))
+    for at in (1, 0):
+        lan.tell(c.DISCOVER, LAPTOP, at, o80=b"", **at_port(PLAIN_PORT))
     assert not is_free(lan)
+
+
+@on_each_link
+@pytest.mark.parametrize("port", [2, PLAIN_PORT])
+def test_rapid_commit_yields_to_an_offer_only_while_a_device_leaves_a_port(policy, port):
+    lan = WatchedLan(policy=replace(policy, rapid_commit=True), **SETTINGS)
+    assert lan.join(DESKTOP, **at_port(4))
+    lan.run_for(60)
+
+    def is_rapid(port):
+        return any(lan.kinds(c.DISCOVER, LAPTOP, at, o80=b"", **at_port(port)) == {c.ACK} for at in (1, 0))
+
+    assert is_rapid(1)
+    assert is_rapid(1)
+    lan.release(RESERVED[1])
+    assert not is_rapid(port)
+    assert lan.join(LAPTOP, **at_port(port))
+    assert is_free(lan)
+    assert is_rapid(port)
 
 
 @pytest.mark.parametrize(("field", "keeps_port"), [("o50", False), ("ciaddr", True)], ids=["reboot", "renewal"])
@@ -183,7 +203,7 @@ class Switch(WatchedLan):
         elif device.last:
             self.post(device, c.REQUEST, o50=device.last)
         else:
-            self.post(device, c.DISCOVER)
+            self.post(device, c.DISCOVER, o80=b"")
 
     def _on_reply(self, number, effect):
         super()._on_reply(number, effect)
@@ -245,7 +265,7 @@ class Switch(WatchedLan):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", repeated_after(3, range(24)))
 def test_devices_that_are_replugged_at_random_keep_the_addresses_that_they_use(seed):
-    switch = Switch(seed, (POLICY, IN_OVERFLOW, IN_CLASS)[seed % 3])
+    switch = Switch(seed, replace((POLICY, IN_OVERFLOW, IN_CLASS)[seed % 3], rapid_commit=seed % 2 == 1))
     for _ in range(10):
         switch.play()
         assert not switch.unprotected()
