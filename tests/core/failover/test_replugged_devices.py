@@ -75,6 +75,26 @@ def test_the_address_of_the_former_port_does_not_tie_a_device_to_a_full_subnet()
     assert is_free(lan)
 
 
+def test_nor_does_the_address_of_its_port_while_another_device_has_it():
+    lan, _ = plugged_in(IN_OVERFLOW)
+    dynamic = lan.join(PRINTER, **at_port(1))
+    assert dynamic in OVERFLOW.network
+    assert lan.join(LAPTOP, **at_port(1)) == RESERVED[1]
+    lan.release(RESERVED[1])
+    assert lan.join(LAPTOP, **at_port(PLAIN_PORT))
+    assert lan.kinds(c.REQUEST, PRINTER, ciaddr=dynamic, **at_port(1)) == {c.NAK}
+    assert is_free(lan)
+
+
+def test_a_reserved_host_in_a_full_subnet_has_its_address_with_either_interface():
+    host = Reservation(hardware_addresses=(mac(LAPTOP), mac(PRINTER)), address=RESERVED[1])
+    lan = WatchedLan(1, policy=replace(IN_OVERFLOW, reservations=(host,)), **SETTINGS)
+    assert lan.join(DESKTOP, **at_port(4)) in FULL.network
+    assert lan.join(LAPTOP, **at_port(1)) == RESERVED[1]
+    lan.release(RESERVED[1])
+    assert lan.join(PRINTER, **at_port(2)) == RESERVED[1]
+
+
 @on_each_link
 @pytest.mark.parametrize("field", ["o50", "ciaddr"])
 def test_a_device_that_asks_for_its_former_address_is_moved_to_that_of_its_new_port(policy, field):
