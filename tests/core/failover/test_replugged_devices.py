@@ -111,6 +111,22 @@ def test_a_device_on_a_trunk_keeps_its_ports_address_when_it_asks_on_another_lin
     assert not is_free(lan)
 
 
+def test_also_if_the_end_of_an_earlier_lease_is_not_agreed_yet():
+    lan = WatchedLan(policy=POLICY, **SETTINGS)
+    dynamic = lan.join(LAPTOP, **at_port(PLAIN_PORT))
+    assert lan.join(DESKTOP, **at_port(1)) == RESERVED[1]
+    lan.tell(c.RELEASE, DESKTOP, ciaddr=RESERVED[1], giaddr=RELAY)
+    lan.release(RESERVED[1])
+    lan.run_for(60)
+    lan.kill(1)
+    for port in (1, 2):
+        assert lan.join(LAPTOP, **at_port(port)) == RESERVED[port]
+        lan.release(RESERVED[port])
+    assert lan.nodes[0].inspect.record(dynamic).state == "kept"
+    lan.start(1)
+    assert is_free(lan)
+
+
 def test_also_if_the_new_address_is_offered_twice():
     lan, _ = plugged_in()
     (offer,) = lan.tell(c.DISCOVER, LAPTOP, 0, **at_port(PLAIN_PORT))
