@@ -66,6 +66,23 @@ def test_the_next_device_gets_the_address_of_the_port(policy, at):
     assert is_free(lan)
 
 
+@pytest.mark.parametrize("at", [0, 1])
+def test_also_if_the_new_address_is_a_peers_in_another_subnet(at):
+    lan, dynamic = plugged_in(IN_OVERFLOW)
+    lan.tell(c.RELEASE, LAPTOP, ciaddr=dynamic, giaddr=RELAY)
+    assert lan.join(LAPTOP, at, wish=dynamic, **at_port(PLAIN_PORT)) == dynamic
+    assert is_free(lan)
+
+
+def test_also_if_a_late_discover_from_the_former_port_follows_the_offer():
+    lan, _ = plugged_in()
+    (offer,) = lan.tell(c.DISCOVER, LAPTOP, 0, **at_port(PLAIN_PORT))
+    lan.tell(c.DISCOVER, LAPTOP, 0, **at_port(1))
+    chosen = {"o50": offer.yiaddr, "o54": offer.server_identifier}
+    assert lan.kinds(c.REQUEST, LAPTOP, 0, **chosen, **at_port(PLAIN_PORT)) == {c.ACK}
+    assert is_free(lan)
+
+
 def test_the_address_of_the_former_port_does_not_tie_a_device_to_a_full_subnet():
     lan = WatchedLan(1, policy=IN_OVERFLOW, **SETTINGS)
     assert lan.join(DESKTOP, **at_port(4)) in FULL.network
@@ -188,8 +205,22 @@ def test_rapid_commit_yields_to_an_offer_only_while_a_device_leaves_a_port(polic
     lan.release(RESERVED[1])
     assert not is_rapid(port)
     assert lan.join(LAPTOP, **at_port(port))
-    assert is_free(lan)
     assert is_rapid(port)
+    assert is_free(lan)
+
+
+def test_rapid_commit_serves_a_device_that_leaves_the_address_of_its_former_name():
+    host = Reservation(hostnames=(b"anna",), address=RESERVED[1])
+    lan = WatchedLan(1, policy=replace(POLICY, reservations=(host,), rapid_commit=True), **SETTINGS)
+    assert lan.join(LAPTOP, o12=b"anna", **at_port(1)) == RESERVED[1]
+    assert lan.kinds(c.DISCOVER, LAPTOP, o12=b"bert", o80=b"", **at_port(1)) == {c.ACK}
+
+
+def test_a_late_rapid_commit_at_a_reserved_port_frees_no_dynamic_address():
+    lan = WatchedLan(policy=replace(POLICY, rapid_commit=True), **SETTINGS)
+    dynamic = lan.join(LAPTOP, **at_port(PLAIN_PORT))
+    assert any(lan.kinds(c.DISCOVER, LAPTOP, at, o80=b"", **at_port(1)) == {c.ACK} for at in (1, 0))
+    assert {node.inspect.record(dynamic).state for node in lan.nodes} <= {"leased", "kept"}
 
 
 @pytest.mark.parametrize(("field", "keeps_port"), [("o50", False), ("ciaddr", True)], ids=["reboot", "renewal"])
