@@ -1,11 +1,11 @@
 """The features of the lived-in network work together."""
 
 import re
+from dataclasses import replace
 from itertools import count, takewhile
 
 import pytest
 
-from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6.constants import SOLICIT
 from ddhcp.settings import parse
 from ddhcp.sim.disk import Disk
@@ -276,11 +276,7 @@ def test_a_device_that_is_replugged_on_a_full_link_frees_the_address_of_its_firs
     lived_in.pass_time(30)
 
     def plug(device, port):
-        def at_port(device, message, to):
-            message.options[c.OPT_RELAY_AGENT] = bytes((c.RELAY_CIRCUIT_ID, len(port))) + port
-            return lived_in.deliver(device, message, to)
-
-        return Residents(at_port).boot(device, attempts=1)
+        return Residents(lived_in.deliver).boot(replace(device, port=(port,)), attempts=1)
 
     laptop = newcomer(1, ANNEX)
     assert plug(laptop, b"port22") == till.reserved

@@ -4,7 +4,6 @@ import csv
 import io
 import json
 import random
-from dataclasses import dataclass
 from ipaddress import IPv4Address
 
 import pytest
@@ -190,23 +189,11 @@ def test_only_a_file_with_accents_has_a_byte_order_mark(port: str, mark: str) ->
     assert history.getvalue().startswith(f"{mark}address,")
 
 
-@dataclass(frozen=True)
-class AtPort(Device):
-    ids: tuple[bytes, bytes] = (b"", b"")
-
-
 @pytest.mark.slow
-def test_a_port_is_copied_from_the_terminal_of_a_pair(lived_in: LivedInLan, monkeypatch: pytest.MonkeyPatch) -> None:
-    deliver = lived_in.deliver
-
-    def through_the_switch(device: AtPort, message: Message, to: int) -> Message | None:
-        message.options[82] = b"".join(bytes((code, len(each))) + each for code, each in enumerate(device.ids, 1))
-        return deliver(device, message, to)
-
-    monkeypatch.setattr(lived_in.residents, "_wire", through_the_switch)
+def test_a_port_is_copied_from_the_terminal_of_a_pair(lived_in: LivedInLan) -> None:
     ports = [(typed(b"Gi1/0/7"), typed(b"switch4")), (b"1:7", b"00:11:22:33:44:55"), (bytes(range(100)), bytes(80))]
     for number, ids in enumerate(ports):
-        device = AtPort(f"plugged{number}", 0x200 + number, ANNEX, ids=ids)
+        device = Device(f"plugged{number}", 0x200 + number, ANNEX, port=ids)
         address = lived_in.residents.boot(device)
         server = lived_in.servers[number % 2]
         heading, line = server.ctl("leases", address).splitlines()

@@ -1,6 +1,7 @@
 """The lived-in network on real daemons, set up by ``ddhcp init`` and ``ddhcp join``. Needs the fixture ``isolated``."""
 
 import contextlib
+import json
 import random
 import select
 import socket
@@ -15,10 +16,22 @@ from ddhcp.testbed.waiting import wait_until
 from support.hosts import TIMEOUT_S, Host, Switch
 from support.machine import run
 
-from .network import ANNEX, DOMAIN, GUESTS, HOME, HOME_RANGE, PREFIX, RELAY, SERVERS, Device, shared_configuration
+from .network import (
+    DOMAIN,
+    GATEWAY,
+    GUESTS,
+    HOME,
+    HOME_RANGE,
+    PREFIX,
+    RELAY,
+    SERVERS,
+    Device,
+    shared_configuration,
+)
 from .residents import Residents, answers
 
 _REPLY_S = 4.0
+_INTERFACES = {HOME: "eth0", GUESTS: "vlan2"}
 _PID = "$(cat $(find /run/ddhcp -name ddhcp.pid))"
 
 
@@ -46,8 +59,10 @@ class LivedInSite:
         self.home = resources.enter_context(contextlib.closing(Switch(directory, "home", f"{HOME}1")))
         self.guests = resources.enter_context(contextlib.closing(Switch(directory, "guests", f"{GUESTS}1")))
         run("ip", "address", "add", f"{RELAY}/32", "dev", "home")
-        self._relay = resources.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-        self._relay.bind((RELAY, c.SERVER_PORT))
+        self._relays: dict[str, socket.socket] = {}  # by the link on which they reach the servers
+        for link, address in ((HOME, RELAY), (GUESTS, GATEWAY)):
+            self._relays[link] = resources.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+            self._relays[link].bind((address, c.SERVER_PORT))
         self._server_macs: dict[int, bytes] = {}
         self.residents = Residents(self._send)
         self.servers = [self.home.host(name, f"{HOME}{number}") for number, name in enumerate(SERVERS, 2)]
@@ -79,13 +94,26 @@ class LivedInSite:
     def start(self, server: Host) -> None:
         server.run("ddhcp -d -F /etc/ddhcp/lan.toml")
 
+    def broadcast(self, device: Device, message: Message, heard_by: Host | None = None) -> Message | None:
+        """Send a device's message to both servers, or so that only one hears it. Returns the first reply."""
+        if heard_by is None:
+            return self._send(device, message, c.BROADCAST_ADDRESS)
+        if message.giaddr:
+            link = GUESTS if device.is_tunnelled else HOME
+            return self._send(device, message, int(IPv4Address(f"{link}{self.servers.index(heard_by) + 2}")))
+        (interface,) = json.loads(heard_by.run(f"ip -json link show {_INTERFACES[device.link]}").stdout)
+        receiver = bytes.fromhex(interface["address"].replace(":", ""))
+        return self._send_frame(device, message, c.BROADCAST_ADDRESS, receiver)
+
     def _send(self, device: Device, message: Message, to: int) -> Message | None:
-        if device.link == ANNEX:
-            return self._send_by_relay(message, to)
+        if message.giaddr:
+            return self._send_by_relay(GUESTS if device.is_tunnelled else HOME, message, to)
+        return self._send_frame(device, message, to, self._server_macs.get(to, c.BROADCAST_MAC))
+
+    def _send_frame(self, device: Device, message: Message, to: int, receiver: bytes) -> Message | None:
         port = _Port(device, message)
-        receiver = self._server_macs.get(to, c.BROADCAST_MAC)
-        payload = message.encode()
-        port.outbox.append(udp_frame(device.mac, receiver, message.ciaddr, to, c.CLIENT_PORT, c.SERVER_PORT, payload))
+        sender, payload = device.repeater or device.mac, message.encode()
+        port.outbox.append(udp_frame(sender, receiver, message.ciaddr, to, c.CLIENT_PORT, c.SERVER_PORT, payload))
         crowd = (self.guests if device.link == GUESTS else self.home).crowd
         crowd.clients[device.mac] = port
         crowd.run(lambda: port.reply is not None or message.message_type == c.RELEASE, _REPLY_S)
@@ -94,12 +122,13 @@ class LivedInSite:
             self._server_macs[port.reply.server_identifier] = port.replier
         return port.reply
 
-    def _send_by_relay(self, message: Message, to: int) -> Message | None:
-        for server in (f"{HOME}2", f"{HOME}3"):
+    def _send_by_relay(self, link: str, message: Message, to: int) -> Message | None:
+        relay = self._relays[link]
+        for server in (f"{link}2", f"{link}3"):
             if to in (c.BROADCAST_ADDRESS, int(IPv4Address(server))):
-                self._relay.sendto(message.encode(), (server, c.SERVER_PORT))
-        while select.select([self._relay], [], [], _REPLY_S)[0]:
-            reply = Message.decode(self._relay.recv(1500))
+                relay.sendto(message.encode(), (server, c.SERVER_PORT))
+        while select.select([relay], [], [], _REPLY_S)[0]:
+            reply = Message.decode(relay.recv(1500))
             if answers(reply, message):
                 return reply
         return None

@@ -7,7 +7,7 @@ DOMAIN = "home.arpa"
 SERVERS = ("attic", "cellar")
 # The links, by the beginning of their addresses. The router has .1 on each, the servers .2 and .3 on the first two.
 HOME, GUESTS, ANNEX = "192.168.1.", "192.168.2.", "192.168.3."
-RELAY = f"{ANNEX}1"
+RELAY, GATEWAY = f"{ANNEX}1", f"{GUESTS}1"
 PREFIX = "2001:db8:1::"  # of the home link, which the servers follow
 HOME_RANGE = f"{HOME}100-{HOME}139"
 FREE_AT_HOME = 7  # addresses of that range, once all scripted devices have theirs
@@ -109,6 +109,9 @@ class Device:
     sleeps: bool = False  # it takes a lease, and then stays silent
     reserved: str = ""
     lease_s: int = WEEK_S  # while both servers run
+    port: tuple[bytes, ...] = ()  # behind the relay: its circuit ID and any remote ID, in place of those by its number
+    repeater: bytes = b""  # the source of its frames, if that is not its own MAC address
+    is_tunnelled: bool = False  # a guest for which the router relays on the guests' link, as a VPN gateway does
 
     @property
     def mac(self) -> bytes:

@@ -7,7 +7,7 @@ from itertools import count
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 
-from .network import ANNEX, DEVICES, INFINIBAND, RELAY, Device
+from .network import ANNEX, DEVICES, GATEWAY, INFINIBAND, RELAY, Device
 
 ATTEMPTS = 5
 _RETRY_S = 4
@@ -105,9 +105,13 @@ class Residents:
         hardware_address = b"" if device.hardware_type == INFINIBAND else device.mac  # RFC 4390 2.1
         message.hlen, message.chaddr = len(hardware_address), hardware_address.ljust(16, b"\0")
         if device.link == ANNEX:
-            port = f"port{device.number}".encode()
+            port = device.port or (f"port{device.number}".encode(),)
             message.giaddr, message.hops = int(IPv4Address(RELAY)), 1
-            message.options[82] = bytes((1, len(port))) + port
+            message.options[82] = b"".join(bytes((code, len(each))) + each for code, each in enumerate(port, 1))
+        elif device.is_tunnelled:
+            message.giaddr, message.hops = int(IPv4Address(GATEWAY)), 1
+        elif device.repeater:
+            message.flags = c.FLAG_BROADCAST
         return message
 
     def _keep(self, device: Device, request: Message, to: int = c.BROADCAST_ADDRESS) -> None:
