@@ -161,6 +161,15 @@ def test_a_late_request_from_the_former_port_frees_nothing(policy, field):
     assert not is_free(lan)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("field", ["o50", "ciaddr"])
+def test_nor_does_a_late_discover_make_such_a_request_the_answer_to_an_offer(field):
+    lan, dynamic = plugged_in()
+    assert lan.tell(c.DISCOVER, LAPTOP, o50=dynamic, **at_port(PLAIN_PORT))[0].yiaddr == dynamic
+    assert lan.kinds(c.REQUEST, LAPTOP, **{field: dynamic}, **at_port(PLAIN_PORT)) == {c.ACK}
+    assert not is_free(lan)
+
+
 def test_nor_does_one_for_the_address_of_another_port():
     lan, _ = plugged_in()
     assert lan.kinds(c.REQUEST, LAPTOP, o50=RESERVED[2], **at_port(2)) == {c.ACK}
