@@ -324,3 +324,8 @@ def test_a_copy_in_whole_seconds_moves_an_upper_limit_by_less_than_a_second(stor
     store.commit([copy(0, 0, 900), past(1, PHONE, at, at, at - MARK_S), copy(50.7, 50.7, 990)])
     copied = (row.with_times(lambda at: int(at) - BOOTED_AT) for row in read_periods(store.path, HistoryQuery(None)))
     assert times(combined(copied)) == [(0, 50), (50, 990)]
+
+
+def test_a_renewal_just_before_an_upper_limit_does_not_make_that_exact():
+    former, _ = reversed(combined([HistoryRow(1, PHONE, 0, 0, 50.9), HistoryRow(1, PHONE, 50.3, 50.3, 99)]))
+    assert not former.is_closed
