@@ -82,11 +82,8 @@ class Periods(Component):
         """Return whether every member would have told this node at once of a later ACK, or of a release."""
         last_at = lease.last_ack_at
         replicas = self._replica_sets.at(lease.address)
-        if (
-            not self._knows_ack(lease)
-            or replicas.uncompared
-            or max(self._ledger.leases_end_at, replicas.left_at) > last_at
-        ):
+        lost_at = max(self._ledger.leases_end_at, replicas.left_at)
+        if not self._knows_ack(lease) or replicas.uncompared or lost_at > last_at:
             return False
         if any(x.is_unreachable or max(x.in_contact_since, x.restarted_at) > last_at for x in replicas.peers):
             return False
