@@ -237,6 +237,7 @@ def granting(lan: VirtualLan):
 def request_of(row, *, is_discover: bool = False) -> ClientRequest:
     request = ClientRequest(row.identity, row.chaddr, 0, None, LEASE_S, None)
     request.is_discover = is_discover
+    request.is_selecting = not is_discover
     request.in_use = 0
     return request
 
