@@ -10,6 +10,7 @@ from pathlib import Path
 from bench.lan_servers import PATIENCE_S
 from ddhcp.testbed.forwarder import Forwarder
 
+_PROGRAM = "chromium-headless-shell"
 _FLAGS = (
     "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync",
     "--disable-background-networking", "--disable-component-update",
@@ -35,7 +36,7 @@ new MutationObserver(() => {
 
 def is_available() -> bool:
     """Return whether Chromium and Playwright are installed."""
-    return shutil.which("chromium") is not None and find_spec("playwright") is not None
+    return shutil.which(_PROGRAM) is not None and find_spec("playwright") is not None
 
 
 @contextmanager
@@ -48,7 +49,7 @@ def dashboard(path: Path, mac: str) -> Iterator[Callable[[str], float]]:
 
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with closing(Forwarder(path)) as forwarder, sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=list(_FLAGS))
+        browser = playwright.chromium.launch(executable_path=shutil.which(_PROGRAM), args=list(_FLAGS))
 
         def visit(name: str) -> float:
             address, rows = PAGES[name]

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import Pool
+from ddhcp.core import events as e
 from ddhcp.core.policy import Policy
 from ddhcp.sim.topology import Segment
 from support.failover_steps import notice
@@ -43,6 +44,8 @@ def test_a_lease_that_a_third_server_has_passed_on_is_not_reused():
     lan.run_for(30)
     lan.cut_off(0)
     assert lan.storing(lan.held[roamer]) == [0, 1, THIRD]
+    lan.stopped.add(THIRD)
+    lan.feed(0, e.DeclarePeerDown(lan.addresses[THIRD]))
     assert 0 not in lan.keep_renewing([roamer], LONG_S, at=1)
     assert lan.held[roamer] not in {lan.held[each] for each in lan.arrive(SIZE, at=0)}
 

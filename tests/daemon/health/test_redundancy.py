@@ -237,7 +237,8 @@ def test_each_state_is_shown_with_its_meaning_its_end_and_its_command(
     assert re.findall(r'^ddhcp_peer_phase{.*phase="([a-z-]+)"} 1', metrics, re.MULTILINE) == [phase]
     assert f"ddhcp_wait_seconds {status['wait_s']}.0" in metrics
     assert (f"{phase}: {peer['meaning']}" in shown) == (phase != "normal")
-    assert (f"{peer['meaning']} {peer['at_end']} in " in shown) == bool(ends_s)
+    is_dated_by_finding = phase == "partner-down"  # a wait appears once
+    assert (f"{peer['meaning']} {peer['at_end']} in " in shown) == (bool(ends_s) and not is_dated_by_finding)
     assert (command or "") in shown
 
 
