@@ -9,6 +9,7 @@ import pytest
 from bench.cpu_share import limited
 
 from ddhcp.testbed.dhcpclient import DhcpClient
+from ddhcp.testbed.processes import in_namespaces
 from ddhcp.testbed.waiting import wait_until
 from support.hosts import TIMEOUT_S
 from support.lived_in.daemons import LivedInSite
@@ -27,13 +28,7 @@ def site(isolated, tmp_path):
 
 def processes(host):
     """Return the IDs of a host's processes, as this process sees them."""
-    namespace = Path(f"/proc/{host.pid}/ns/pid").readlink()
-    found = []
-    for link in Path("/proc").glob("[0-9]*/ns/pid"):
-        with contextlib.suppress(OSError):  # it has ended
-            if link.readlink() == namespace:
-                found.append(int(link.parts[2]))
-    return found
+    return [each.pid for each in in_namespaces([Path(f"/proc/{host.pid}/ns/net").stat().st_ino])]
 
 
 def test_a_slow_pair_serves_a_rush_and_its_residents(site):
