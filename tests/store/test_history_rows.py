@@ -10,7 +10,7 @@ import pytest
 
 from ddhcp.core.effects import KeepPast, SavePast
 from ddhcp.store.database import SqliteStore
-from ddhcp.store.history import PRESENT, HistoryQuery, read_periods
+from ddhcp.store.history import PRESENT, HistoryQuery, read_periods, read_with_others
 from ddhcp.store.periods import BREAK_S, MARK_S, UNKNOWN_NODE, HistoryRow, combined, end_mark
 from support.history_lan import DAY_S, replace_clocks
 from support.stores import committed, count_periods, load_store, past
@@ -329,3 +329,9 @@ def test_a_copy_in_whole_seconds_moves_an_upper_limit_by_less_than_a_second(stor
 def test_a_renewal_just_before_an_upper_limit_does_not_make_that_exact():
     former, _ = reversed(combined([HistoryRow(1, PHONE, 0, 0, 50.9), HistoryRow(1, PHONE, 50.3, 50.3, 99)]))
     assert not former.is_closed
+
+
+def test_a_query_for_a_device_bridges_no_other_that_came_seconds_after_its_end(store):
+    store.commit([copy(0, 0, 50), copy(52, 52, 55, LAPTOP), copy(55, 55, 99)])
+    known = [row for rows in read_with_others(store.path, HistoryQuery(PHONE)) for row in rows]
+    assert [row.mac for row in combined(known, bridges=True)] == [PHONE, LAPTOP, PHONE]

@@ -157,6 +157,12 @@ def test_history_messages_round_trip(subject: int | bytes | str | None) -> None:
         assert len(m.write(message)) <= MAX_MEMO_BYTES
 
 
+@pytest.mark.parametrize(("ended_at", "is_exact"), [(10.2, True), (10.8, False)])
+def test_whole_seconds_do_not_make_an_upper_limit_exact(ended_at, is_exact):
+    page = m.read(m.write(m.periods_page(7, [HistoryRow(ADDRESS, PHONE, 5, 10.2, ended_at)])))
+    assert page.rows[0].is_closed == is_exact
+
+
 class Recording(Cluster):
     """Three nodes that record their history in real stores. The Unix time is that of the virtual swarm."""
 
