@@ -54,6 +54,54 @@ def test_a_retired_nodes_addresses_are_counted_until_the_wait_ends():
     assert told(mesh) == (0, {})
 
 
+def test_after_a_power_cut_and_a_retirement_each_address_is_used_available_or_withheld():
+    mesh = VirtualMesh(2, CONFIG)
+    mesh.feed(1, e.Reconfigure(replace(CONFIG, name="cafe")))
+    mesh.arrive(*[0, 1] * 6)
+    mesh.live(30)
+    mesh.stopped.add(1)
+    mesh.live(70)
+    mesh.devices.clear()
+    mesh.reboot(0, 0, is_clean=False)
+    mesh.live(20)
+    Host(mesh, 0).ask("retire", node="cafe")
+    for _ in range(5):
+        mesh.live(10)
+        addresses = Host(mesh, 0).status()["addresses"]
+        count, texts = told(mesh)
+        assert addresses["used"] + addresses["available"] + count == addresses["size"]
+        assert count >= addresses["size"] // 3
+        assert "takeover-pending" in texts
+
+
+def test_leases_that_only_a_crash_has_prolonged_are_withheld_while_a_node_is_missing():
+    mesh = VirtualMesh(3, replace(CONFIG, lease_time_s=2 * LEASE_S))
+    mesh.arrive(*[0, 1, 2] * 5)
+    mesh.live(30)
+    mesh.stopped.add(2)
+    mesh.live(80)
+    mesh.reboot(0, 0, is_clean=False)
+    mesh.live(20)
+    mesh.devices.clear()
+    for _ in range(8):
+        mesh.live(20)
+        addresses = Host(mesh, 0).status()["addresses"]
+        assert addresses["used"] + addresses["free"] == addresses["size"]
+
+
+def test_a_node_that_waits_for_another_to_boot_counts_its_addresses_as_withheld():
+    mesh = named_mesh()
+    mesh.stopped.add(2)
+    mesh.live(4 * LEASE_S)
+    mesh.reboot(0, 0, is_clean=False)
+    mesh.live(2)
+    assert told(mesh) == (0, {})
+    mesh.live(10)
+    assert Host(mesh, 0).status()["learning"]
+    count, texts = told(mesh)
+    assert f"{count} free addresses are withheld for mill: " in texts["nodes-missing"]
+
+
 def test_a_retirement_that_awaits_another_node_says_so():
     mesh = named_mesh()
     mesh.split(0)
@@ -91,6 +139,7 @@ def test_after_a_split_no_server_is_blamed_for_a_loss():
     mesh.run_for(LEASE_S + 30)
     mesh.split()
     mesh.run_for(30)
-    _, texts = told(mesh)
+    count, texts = told(mesh)
+    assert count > 0
     assert list(texts) == ["takeover-pending"]
     assert texts["takeover-pending"].endswith(": a node that was cut off may have renewed them.")

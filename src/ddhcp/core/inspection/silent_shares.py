@@ -9,6 +9,7 @@ from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
 from ..identity.peer import Peer
+from ..membership.startup_learning import USUAL_S
 from ..state.blocks import BlockState
 from ..state.component import Component
 from ..state.lease import KEPT, SELF
@@ -32,8 +33,9 @@ class SilentShares(Component):
         self._components = components
 
     def keepers(self, now: float) -> Keepers:
-        """Return the silent mesh nodes that still keep addresses. Without a link, nobody can be called silent."""
-        if not self._sharing.is_mesh_node or self._components.learning.is_running or not self._context.link_up:
+        """Return the silent mesh nodes that still keep addresses. None is silent before it could have answered."""
+        is_starting = self._components.learning.is_running and now < self._context.link_up_at + USUAL_S
+        if not self._sharing.is_mesh_node or is_starting or not self._context.link_up:
             return {}
         retired = self._peers.retired
         silent = [x for x in self._peers if x.address in retired or self._silences.of_node(x.address, now) != TRUSTED]

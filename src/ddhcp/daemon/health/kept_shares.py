@@ -1,6 +1,6 @@
 """Describe the addresses that silent mesh nodes keep: how many, whose, why, and until when."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import islice
 
 from ...console.durations import at_most
@@ -26,23 +26,27 @@ def awaited_heirs_text(node: Node, dead: NodeIdentity, now: float) -> str | None
 def withheld_text(node: Node, available: Counter, missing: Sequence[PeerView], now: float) -> str:
     """Say how many addresses the missing nodes keep, why, and until when. The count is that of the status's totals."""
     shares = node.subnets.supply.silent_shares
-    keepers = shares.keepers(now)
-    # A node that has joined in a split knows the other side only by hearsay, and times no silence.
-    unmet = [] if node.inspect.totals().is_learning else [peer.address for peer in missing if peer.state == "unheard"]
-    if not keepers and not unmet:
-        return ""
-    count = sum(view.usage.free - available(view.usage) for view in node.subnets.views(now))
-    if not keepers and not count:
-        return ""
-    addresses = f"{count:,} free {'address' if count == 1 else 'addresses'}" if count else "Addresses"
-    names = listed(sorted(node_name(node, address) for address in keepers or unmet))
-    end = "The status of a node that was there before this one says until when."
-    if keepers:
+    if keepers := shares.keepers(now):
         left_s = max(map(shares.ends_at, keepers.values())) - now
         end = f"That ends within {at_most(left_s)}, if this node keeps running."
-    texts = [
-        f"{addresses} {'is' if count == 1 else 'are'} withheld for {names}: a missing node may still be leasing "
-        f"its blocks and its share of the pool. {end}",
-        *islice(filter(None, (awaited_heirs_text(node, address, now) for address in keepers)), 1),
-    ]
-    return " ".join(texts)
+        heirs = islice(filter(None, (awaited_heirs_text(node, address, now) for address in keepers)), 1)
+        return " ".join([_withheld_for(node, keepers, _count(node, available, now)), end, *heirs])
+    # A node that has joined in a split knows the other side only by hearsay, and times no silence.
+    unmet = [peer.address for peer in missing if peer.state == "unheard"]
+    if unmet and not node.inspect.totals().is_learning and (count := _count(node, available, now)):
+        end = "The status of a node that was there before this one says until when."
+        return f"{_withheld_for(node, unmet, count)} {end}"
+    return ""
+
+
+def _count(node: Node, available: Counter, now: float) -> int:
+    return sum(view.usage.free - available(view.usage) for view in node.subnets.views(now))
+
+
+def _withheld_for(node: Node, keepers: Iterable[NodeIdentity], count: int) -> str:
+    addresses = f"{count:,} free {'address' if count == 1 else 'addresses'}" if count else "Addresses"
+    names = listed(sorted(node_name(node, address) for address in keepers))
+    return (
+        f"{addresses} {'is' if count == 1 else 'are'} withheld for {names}: a missing node may still be leasing its "
+        "blocks and its share of the pool."
+    )
