@@ -73,6 +73,30 @@ def test_a_lease_in_a_spare_block_survives_a_split_and_a_power_cut(island):
     assert device.address not in mesh.held().values()
 
 
+def leases_in_blocks_claimed_alone():
+    mesh = VirtualMesh(3, HOURLY)
+    mesh.split(1)
+    devices = mesh.arrive(*[1] * 10)  # more than its spare blocks hold
+    mesh.live(5)
+    return mesh, devices
+
+
+def test_a_lease_in_a_block_claimed_alone_lasts_the_lead_time():
+    mesh, devices = leases_in_blocks_claimed_alone()
+    assert all(mesh.now < device.expires_at <= mesh.now + LEAD_S for device in devices)
+
+
+@pytest.mark.slow
+def test_a_lease_in_a_block_claimed_alone_survives_a_power_cut():
+    mesh, devices = leases_in_blocks_claimed_alone()
+    mesh.devices.clear()  # the devices sleep
+    mesh.split()
+    mesh.reboot(1, 0, is_clean=False, has_disk=False)
+    mesh.live(2 * LEAD_S)
+    assert fill(mesh) == SIZE
+    assert all(device.expires_at < mesh.now for device in devices)
+
+
 def test_a_spare_block_waits_for_the_terms_of_an_owner_that_missed_a_lowering():
     mesh = VirtualMesh(3, replace(HOURLY, lead_time_s=1500))
     mesh.split(1)
