@@ -112,11 +112,15 @@ serves_alone 2
 diff -rq --exclude=__pycache__ --exclude=README.md --exclude=sim src/ddhcp /usr/local/share/uv/tools/ddhcp/lib/*/site-packages/ddhcp
 
 : Uninstall
-./install --remove 2>&1 | grep "stop the server first: systemctl disable --now ddhcp@lan$"
+./install --remove 2>&1 | grep "stop the server first: sudo systemctl disable --now ddhcp@lan$"
 sh -ec "$UNINSTALL"
 partner sh -ec "$RETIRE"
 serves_alone 3
 reports partner 'not s["redundancy"]["peers"]'
 [ -s /var/lib/ddhcp/lan/leases.sqlite ]
+
+: A new installation beside the former settings says how to start the server
+./install | grep "^  systemctl enable --now ddhcp@lan$"
+./install --remove
 sh -ec "$PURGE"
 [ -z "$(find /etc /usr/local/bin /usr/local/share /var/lib -name 'ddhcp*')" ]
