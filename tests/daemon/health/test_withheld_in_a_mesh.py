@@ -7,6 +7,7 @@ import pytest
 
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
+from ddhcp.daemon.cluster.roll_call import ANSWER_WITHIN_S
 from support.api_host import Host
 from support.virtual_mesh import MESH, VirtualMesh
 
@@ -39,6 +40,51 @@ def test_the_warning_about_a_missing_node_explains_the_count():
     assert count > 4
     assert f"{count} free addresses are withheld for mill: " in texts["nodes-missing"]
     assert "within 7d 00h, if this node keeps running" in texts["nodes-missing"]
+
+
+def dead_beyond_the_replicas(lease_s=LEASE_S):
+    """Return a mesh in which some nodes notice the death of node 4 only by its announcements."""
+    mesh = VirtualMesh(5, replace(CONFIG, replicas=1, lease_time_s=lease_s))
+    mesh.arrive(*range(5))
+    mesh.live(30)
+    mesh.stopped.add(4)
+    return mesh
+
+
+def test_a_node_that_misses_a_roll_call_is_counted_when_it_is_named():
+    mesh = dead_beyond_the_replicas(1800)
+    hosts = [Host(mesh, number) for number in range(4)]
+    for host in hosts:
+        host.api.cluster.roll_call.ask([mesh.addresses[4]], mesh.now)
+    mesh.live(int(ANSWER_WITHIN_S) + 1)
+    for host in hosts:
+        (text,) = (each["text"] for each in host.status()["problems"] if each["name"] == "nodes-missing")
+        assert "free addresses are withheld for" in text
+
+
+def test_no_warning_calls_addresses_withheld_if_none_is_free():
+    mesh = VirtualMesh(2, replace(CONFIG, pool=Pool(0x0A000000, 27, 4)))
+    mesh.arrive(*[0] * 30, gap_s=0)
+    mesh.live(LEASE_S)
+    mesh.stopped.add(1)
+    mesh.live(2 * LEASE_S)
+    count, texts = told(mesh)
+    assert (count, "withheld" in texts["nodes-missing"]) == (0, False)
+
+
+@pytest.mark.slow
+def test_the_count_has_an_explanation_whenever_it_is_above_zero():
+    mesh = dead_beyond_the_replicas()
+    explanations = set()
+    for _ in range(40):
+        mesh.live(8)
+        for number in range(4):
+            status = Host(mesh, number).status()
+            texts = [status["mesh"]["text"], *(each["text"] for each in status["problems"])]
+            found = {"overdue" in text for text in texts if "withheld" in text}
+            assert bool(found) == (status["addresses"]["free"] > status["addresses"]["available"])
+            explanations |= found
+    assert explanations == {True, False}
 
 
 def test_a_retired_nodes_addresses_are_counted_until_the_wait_ends():

@@ -5,6 +5,7 @@ as the claimed ones are on average. In a large pool, a sample of the blocks stan
 """
 
 import math
+from collections.abc import Callable
 from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
@@ -26,20 +27,28 @@ Keepers = dict[NodeIdentity, Peer]
 
 
 class SilentShares(Component):
-    """Divides a scope's free addresses into those that a running node can lease, and those that await a silent one."""
+    """Divides a scope's free addresses into those that a running node can lease, and those that await a silent one.
+
+    ``has_missed_query(node, heard_at, now)``: set by the daemon, whose queries show a silence before the core knows.
+    """
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
         self._components = components
+        self.has_missed_query: Callable[[NodeIdentity, float, float], bool] = lambda node, heard_at, now: False
 
     def keepers(self, now: float) -> Keepers:
         """Return the silent mesh nodes that still keep addresses. None is silent before it could have answered."""
         is_starting = self._components.learning.is_running and now < self._context.link_up_at + USUAL_S
         if not self._sharing.is_mesh_node or is_starting or not self._context.link_up:
             return {}
-        retired = self._peers.retired
-        silent = [x for x in self._peers if x.address in retired or self._silences.of_node(x.address, now) != TRUSTED]
-        return {peer.address: peer for peer in silent if now < self.ends_at(peer)}
+        return {peer.address: peer for peer in self._peers if self._is_silent(peer, now) and now < self.ends_at(peer)}
+
+    def _is_silent(self, peer: Peer, now: float) -> bool:
+        node = peer.address
+        if node in self._peers.retired or self._silences.of_node(node, now) != TRUSTED:
+            return True
+        return self.has_missed_query(node, peer.heard_at, now)
 
     def ends_at(self, keeper: Peer) -> float:
         """Return when a silent node's addresses become usable, if this node keeps running."""

@@ -28,25 +28,23 @@ def withheld_text(node: Node, available: Counter, missing: Sequence[PeerView], n
     shares = node.subnets.supply.silent_shares
     if keepers := shares.keepers(now):
         left_s = max(map(shares.ends_at, keepers.values())) - now
-        end = f"That ends within {at_most(left_s)}, if this node keeps running."
         heirs = islice(filter(None, (awaited_heirs_text(node, address, now) for address in keepers)), 1)
-        return " ".join([_withheld_for(node, keepers, _count(node, available, now)), end, *heirs])
+        end = " ".join([f"That ends within {at_most(left_s)}, if this node keeps running.", *heirs])
+        return _withheld_for(node, keepers, available, end, now)
     # A node that has joined in a split knows the other side only by hearsay, and times no silence.
     unmet = [peer.address for peer in missing if peer.state == "unheard"]
-    if unmet and not node.inspect.totals().is_learning and (count := _count(node, available, now)):
+    if unmet and not node.inspect.totals().is_learning:
         end = "The status of a node that was there before this one says until when."
-        return f"{_withheld_for(node, unmet, count)} {end}"
+        return _withheld_for(node, unmet, available, end, now)
     return ""
 
 
-def _count(node: Node, available: Counter, now: float) -> int:
-    return sum(view.usage.free - available(view.usage) for view in node.subnets.views(now))
-
-
-def _withheld_for(node: Node, keepers: Iterable[NodeIdentity], count: int) -> str:
-    addresses = f"{count:,} free {'address' if count == 1 else 'addresses'}" if count else "Addresses"
+def _withheld_for(node: Node, keepers: Iterable[NodeIdentity], available: Counter, end: str, now: float) -> str:
+    count = sum(view.usage.free - available(view.usage) for view in node.subnets.views(now))
+    if not count:
+        return ""
     names = listed(sorted(node_name(node, address) for address in keepers))
     return (
-        f"{addresses} {'is' if count == 1 else 'are'} withheld for {names}: a missing node may still be leasing its "
-        "blocks and its share of the pool."
+        f"{count:,} free {'address is' if count == 1 else 'addresses are'} withheld for {names}: a missing node may "
+        f"still be leasing its blocks and its share of the pool. {end}"
     )
