@@ -73,10 +73,13 @@ $(VENV)/%.stamp: $(VENV)/test.stamp
 	@$(call install_group,$*)
 	@tools/as-owner touch $@
 
-# The libraries of the wheel, so that the tests of an installation need no network.
+# The libraries of the wheel, and of the last release's, so that the tests of an installation need no network.
+# A shallow clone lacks that release, and skips its tests.
+LAST_RELEASE = $(shell sed -n 's/^    "[0-9.]*": "\(.*\)",$$/\1/p' tests/support/releases.py | tail -n 1)
 DOWNLOAD := download --quiet --disable-pip-version-check --dest build/wheels --require-hashes -r
 build/wheels.stamp: $(VENV)/runtime.stamp
 	@$(BIN)/pip $(DOWNLOAD) requirements/runtime.lock
+	@git show $(LAST_RELEASE):requirements/runtime.lock | $(BIN)/pip $(DOWNLOAD) /dev/stdin
 	@touch $@
 
 # Debian's Python for other architectures, which the tests run in emulation.
