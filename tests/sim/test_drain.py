@@ -10,12 +10,12 @@ from ddhcp.sim.simulation import run, world_for
 from support.repetitions import repeated_after
 
 SMALL_PAIR = 1  # a seed of the bare command with two nodes
-IN_CI = [("drain", 0), ("drain", 1), ("drain", 22), ("drain-lan", 0)]
+IN_CI = [("drain", 0), ("drain", 1), ("drain", 22), ("drain", 912251), ("drain-lan", 0)]
 STORIES = [*IN_CI, *(("drain", seed) for seed in range(1000, 1040)), *(("drain-lan", seed) for seed in range(4, 18))]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("story", repeated_after(4, STORIES), ids=lambda story: f"{story[0]}-{story[1]}")
+@pytest.mark.parametrize("story", repeated_after(len(IN_CI), STORIES), ids=lambda story: f"{story[0]}-{story[1]}")
 def test_a_crowd_on_both_sides_gets_no_address_twice(story):
     family, seed = story
     report, _ = Campaign(family).run(seed)

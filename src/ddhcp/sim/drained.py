@@ -106,6 +106,16 @@ class DrainedLan(Drained, Site):
 class DrainedMesh(Drained, MeshLinks):
     """A mesh, whose nodes must serve again within a claim's lifetime and a lease time after the story (I23)."""
 
+    def schedule(self) -> None:
+        self._unheard_releases: set[tuple[int, int]] = set()  # a node, and a block that it must take for another's
+        self.observer.on_claims.append(self._note_releases)
+        super().schedule()
+
+    def _note_releases(self, owner: int, claims: list[tuple[int, int]]) -> None:
+        for index, timeout_s in claims:
+            if not timeout_s:
+                self._unheard_releases |= {(each, index) for each in self.hosts if self.network.is_cut(owner, each)}
+
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         super().transmit(client, message, destination)
         self._end_long_wait(client)
@@ -138,6 +148,7 @@ class DrainedMesh(Drained, MeshLinks):
         for address in self.configurations.on_node(host.number, 0).open_addresses() - self._leased:
             index = pool.index_of(Address(address))
             is_in_share = ring.before(index * RING // pool.block_count, 1, lambda _: True) == (own,)
-            if is_in_share and next(iter(self.observer.blocks[index].claims), host.number) == host.number:
+            first_owner = next(iter(self.observer.blocks[index].claims), host.number)
+            if is_in_share and first_owner == host.number and (host.number, index) not in self._unheard_releases:
                 return True
         return False
