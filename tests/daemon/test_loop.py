@@ -31,7 +31,9 @@ class FailingNode:
     """A node whose every Wake is overdue and fails, until the last one stops it."""
 
     inspect = SimpleNamespace(peers=lambda now: [])
-    subnets = SimpleNamespace(reach=SimpleNamespace(has_partners=False))
+    subnets = SimpleNamespace(
+        reach=SimpleNamespace(has_partners=False), supply=SimpleNamespace(silent_shares=SimpleNamespace())
+    )
     config = SimpleNamespace(policy=Policy(), keys=None, has_registry=False)
     registrations = None
 
