@@ -274,7 +274,7 @@ class WatchedLan(VirtualLan):
         super()._perform(number, effect)
 
 
-def test_only_a_running_shortened_lease_costs_traffic():
+def test_a_shortened_lease_costs_no_traffic_after_its_release():
     lan = WatchedLan()
     lan.arrive(2, at=0)
     shorten(lan, 0)
