@@ -91,7 +91,7 @@ class Judge:
                     start = max(first, ack.at + self._blur_s)
                     end = min(last, min(until, ack.holding.ends_at, now) - self._blur_s)
                     if start <= end and self._must_know(server, ack, now) and not _covers(named, start, end):
-                        rivals = [each for each in messages if each.holding and self._are_unordered(ack, each)]
+                        rivals = [each for each in messages if self._are_unordered(ack, each)]
                         assert rivals, f"a running lease is missing: {ack}; {case}"
                 allowed = [self._allowed(server, ack, messages, now, MARGIN_S) for ack in acks]
                 for period in own:
@@ -117,13 +117,16 @@ class Judge:
             if later.at >= until:
                 break
             sooner = later.at + (margin_s if later.mac == ack.mac else 0)
-            if sooner < until and self._must_know(server, later, now) and not self._are_unordered(ack, later):
+            # A release has no order only if it ends a lease that has none.
+            that_second = messages if later.at - ack.at <= UNORDERED_S else []
+            is_unordered = any(each.mac == later.mac and self._are_unordered(ack, each) for each in that_second)
+            if sooner < until and self._must_know(server, later, now) and not is_unordered:
                 until = sooner
         return ack.at - self._blur_s, until + self._blur_s
 
     def _are_unordered(self, ack, other):
-        """Whether the sides of a split have served two devices at the address within a second: the third condition."""
-        if other.mac == ack.mac or abs(other.at - ack.at) > UNORDERED_S:
+        """Whether both sides of a split have leased the address to two devices within a second: the third condition."""
+        if other.holding is None or other.mac == ack.mac or abs(other.at - ack.at) > UNORDERED_S:
             return False
         cuts = (cut for cut in self.cuts if cut.began_at <= ack.at <= cut.ended_at)
         return any((cut.server == ack.server) != (cut.server == other.server) for cut in cuts)
