@@ -79,7 +79,7 @@ CHANGES = {
     "expired": (ack(since=950, at=950), [(10, 10, 900), (950, 950, 1400)], 1),
     "release": (end(500), [(10, 500, 500)], 1),
     "release after a restart": (end(500, since=-math.inf), [(10, 500, 500)], 2),
-    "unseen end": (end(), [(10, 10, 600)], 1),
+    "unseen end": (end(), [(10, 10, 600)], 2),
     "shortened": (ack(until=600), [(10, 500, 600)], 0),
     "an older ACK": (ack(since=5, at=5, until=600), [(5, 10, 900)], 1),
 }

@@ -388,3 +388,20 @@ def test_of_two_devices_that_the_sides_of_a_split_serve_over_a_second_apart_the_
     phone.run_for(100)
     for asked in (0, 1):
         assert phone.periods(asked, 1)[1:] + phone.periods(asked, 2) == about(came_at, came_at, None)
+
+
+def test_a_copy_of_a_returning_partners_running_period_ends_when_the_address_is_free(site):
+    lan = site(2)
+    lan.machines[1].skew_s = 1
+    lan.reboot_servers()  # so the copy has milliseconds, by whose rounding it is the later sign of the device
+    lan.run_for(100)
+    lan.lease(1, at=0)
+    lan.run_for(300)
+    lan.prolong(1)
+    lan.run_for(30)
+    lan.crash(1)
+    lan.run_for(2 * LEASE_S)
+    lan.start(1)
+    lan.run_for(1.5 * LEASE_S)
+    assert lan.nodes[0].inspect.is_free(lan.held[1])
+    assert lan.periods(lan.alone(0), 1, fields=("at_most",)) == [True]
