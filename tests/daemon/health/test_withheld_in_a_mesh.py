@@ -80,11 +80,12 @@ def test_the_count_has_an_explanation_whenever_it_is_above_zero():
         mesh.live(8)
         for number in range(4):
             status = Host(mesh, number).status()
-            texts = [status["mesh"]["text"], *(each["text"] for each in status["problems"])]
-            found = {"overdue" in text for text in texts if "withheld" in text}
-            assert bool(found) == (status["addresses"]["free"] > status["addresses"]["available"])
+            texts = {"mesh": status["mesh"]["text"]} | {each["name"]: each["text"] for each in status["problems"]}
+            count = status["addresses"]["free"] - status["addresses"]["available"]
+            found = {name for name, text in texts.items() if f"{count} free addresses are withheld for" in text}
+            assert len(found) == (count > 0)
             explanations |= found
-    assert explanations == {True, False}
+    assert explanations == {"mesh", "nodes-missing"}
 
 
 def test_a_retired_nodes_addresses_are_counted_until_the_wait_ends():
@@ -167,7 +168,7 @@ def test_a_full_side_names_one_command_and_counts_once_also_on_a_newcomer():
     mesh.live(20)
     mesh.arrive(*[3, 0] * 20, gap_s=0)
     mesh.live(2 * LEASE_S)
-    for number, end in ((0, "That ends within 7d"), (3, "The status of a node that was there before")):
+    for number, end in ((0, "That ends within 7d"), (3, "the status of a node that was there before")):
         count, texts = told(mesh, number)
         assert [name for name, text in texts.items() if "are withheld for" in text] == ["nodes-missing"]
         assert f"{count} free addresses are withheld for " in texts["nodes-missing"]
@@ -189,3 +190,71 @@ def test_after_a_split_no_server_is_blamed_for_a_loss():
     assert count > 0
     assert list(texts) == ["takeover-pending"]
     assert texts["takeover-pending"].endswith(": a node that was cut off may have renewed them.")
+
+
+def test_a_crowd_that_waits_for_a_moment_makes_no_address_count_as_withheld():
+    mesh = named_mesh()
+    mesh.arrive(*[0] * 25, gap_s=0)
+    mesh.live(1)
+    assert Host(mesh, 0).status()["leases"]["waiting"]
+    assert told(mesh)[0] == 0
+
+
+def test_clients_that_wait_in_vain_show_that_nothing_is_available():
+    mesh = named_mesh()
+    mesh.split(1, 2)
+    mesh.add(Node(CONFIG, random.Random(3)))  # which hears of no missing node
+    mesh.restart(3)
+    mesh.live(20)
+    mesh.arrive(*[0] * 30, *[3] * 10, gap_s=0)
+    mesh.live(2 * LEASE_S)
+    addresses = Host(mesh, 3).status()["addresses"]
+    assert (addresses["free"] > 20, addresses["available"]) == (True, 0)
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("seed", range(3))
+def test_after_a_join_in_a_split_each_node_counts_what_a_crowd_gets(seed):
+    mesh = VirtualMesh(3, CONFIG, seed=seed)
+    for number, name in enumerate(NAMES):
+        mesh.feed(number, e.Reconfigure(replace(CONFIG, name=name)))
+    mesh.arrive(0, 1, 2)
+    mesh.split(1, 2)
+    mesh.live(4 * LEASE_S)
+    mesh.add(Node(CONFIG, random.Random(seed)))
+    mesh.restart(3)
+    mesh.live(2)
+    mesh.feed(3, e.SightingsReported(tuple(mesh.nodes[0].sightings(2, mesh.now))))
+    mesh.live(20)
+    promised = [Host(mesh, number).status()["addresses"]["available"] for number in (0, 3)]
+    assert "withheld for cafe, mill: " in told(mesh, 3)[1]["nodes-missing"]
+    before = len(mesh.held())
+    mesh.arrive(*[0, 3] * 25, gap_s=0)
+    mesh.live(90)
+    assert promised == pytest.approx([len(mesh.held()) - before] * 2, abs=4)
+
+
+def test_a_node_that_has_just_started_counts_nothing_for_those_that_may_still_answer():
+    mesh = VirtualMesh(4, CONFIG)
+    mesh.arrive(*[0, 1, 2, 3] * 3)
+    mesh.live(30)
+    mesh.split(1)
+    mesh.live(200)
+    mesh.add(Node(CONFIG, random.Random(3)))
+    mesh.restart(4)
+    mesh.live(6)
+    assert (Host(mesh, 4).status()["mesh"]["text"], told(mesh, 4)) == ("4 of 5 nodes heard.", (0, {}))
+    mesh.live(4)
+    count, texts = told(mesh, 4)
+    assert f"{count} free addresses are withheld for" in texts["nodes-missing"]
+
+
+def test_a_reboot_in_a_split_does_not_change_the_count():
+    mesh = VirtualMesh(4, CONFIG)
+    mesh.arrive(*range(4))
+    mesh.split(3)
+    mesh.live(4 * LEASE_S)
+    before, _ = told(mesh)
+    mesh.reboot(0, 0, is_clean=False)
+    mesh.live(LEASE_S)
+    assert told(mesh)[0] == pytest.approx(before, abs=2)

@@ -10,12 +10,11 @@ from typing import Final
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity, ScopeNumber
 from ..identity.peer import Peer
-from ..membership.startup_learning import USUAL_S
-from ..state.blocks import BlockState
+from ..instants import LONG_AGO
+from ..state.blocks import ZERO_ID, BlockState
 from ..state.component import Component
 from ..state.lease import KEPT, SELF
 from ..state.mesh_terms import kept_until
-from ..state.ranks import TRUSTED
 from ..state.replica_sets import ReplicaSet
 from ..wiring import Components
 from .room import Room
@@ -29,26 +28,31 @@ Keepers = dict[NodeIdentity, Peer]
 class SilentShares(Component):
     """Divides a scope's free addresses into those that a running node can lease, and those that await a silent one.
 
-    ``has_missed_query(node, heard_at, now)``: set by the daemon, whose queries show a silence before the core knows.
+    ``silent_nodes()``: the daemon decides which nodes are silent, since its queries show that before the core knows.
     """
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
         self._components = components
-        self.has_missed_query: Callable[[NodeIdentity, float, float], bool] = lambda node, heard_at, now: False
+        self.silent_nodes: Callable[[], list[NodeIdentity]] = lambda: []
 
     def keepers(self, now: float) -> Keepers:
-        """Return the silent mesh nodes that still keep addresses. None is silent before it could have answered."""
-        is_starting = self._components.learning.is_running and now < self._context.link_up_at + USUAL_S
-        if not self._sharing.is_mesh_node or is_starting or not self._context.link_up:
+        """Return the silent and the retired mesh nodes that still keep addresses."""
+        if not self._sharing.is_mesh_node or not self._context.link_up:
             return {}
-        return {peer.address: peer for peer in self._peers if self._is_silent(peer, now) and now < self.ends_at(peer)}
+        keepers: Keepers = {}
+        for node in (*self.silent_nodes(), *self._peers.retired):
+            peer = self._peers.get(node) or Peer(node, ZERO_ID, LONG_AGO)
+            if now < self.ends_at(peer) or self.is_unmet(peer, now):
+                keepers[node] = peer
+        return keepers
 
-    def _is_silent(self, peer: Peer, now: float) -> bool:
-        node = peer.address
-        if node in self._peers.retired or self._silences.of_node(node, now) != TRUSTED:
-            return True
-        return self.has_missed_query(node, peer.heard_at, now)
+    def is_unmet(self, peer: Peer, now: float) -> bool:
+        """Return whether a node was missing before this one came, so that only others can time its silence."""
+        if peer.heard_at > LONG_AGO or now < self.ends_at(peer) or peer.address in self._peers.retired:
+            return False
+        is_reported = peer.address in self._components.sightings.reported or now < peer.claimed_until
+        return is_reported and self._context.waits_a_week_for(peer)
 
     def ends_at(self, keeper: Peer) -> float:
         """Return when a silent node's addresses become usable, if this node keeps running."""
@@ -78,8 +82,11 @@ class SilentShares(Component):
         all_blocks, claimed_blocks = plan.count_blocks(scope, sorted(self._table.known))
         free_part = max(0.0, 1 - (size - free) * all_blocks / (size * max(1, claimed_blocks)))  # of a claimed block
         step = math.ceil(all_blocks / max(MIN_SAMPLED_BLOCKS, SAMPLED_BLOCKS // plan.scope_count))
+        sample = [BlockIndex(index) for extent in plan.blocks_of(scope) for index in extent[::step]]
+        unmet = [node for node, peer in silent.items() if self.is_unmet(peer, now)]
+        of_unmet = self._components.placement.former_share(unmet, sample)
         left = withheld = 0.0
-        for index in [BlockIndex(index) for extent in plan.blocks_of(scope) for index in extent[::step]]:
+        for index in sample:
             replicas = self._replica_sets.get(index)
             if replicas is not None and replicas.epoch:
                 usable, awaited = self._count_stored(replicas, scope, silent)
@@ -87,7 +94,7 @@ class SilentShares(Component):
                 withheld += awaited
                 continue
             unused = len(plan.dynamic_addresses(index)) * (free_part if index in self._table.known else 1.0)
-            if self._is_withheld(index, silent, now):
+            if self._is_withheld(index, silent, of_unmet, now):
                 withheld += unused
             else:
                 left += unused
@@ -111,10 +118,19 @@ class SilentShares(Component):
                 usable += 1
         return usable, awaited
 
-    def _is_withheld(self, index: BlockIndex, silent: Keepers, now: float) -> bool:
+    def _is_withheld(self, index: BlockIndex, silent: Keepers, of_unmet: set[BlockIndex], now: float) -> bool:
         """Return whether a block that this node does not store is a silent node's, or lies in such a node's share."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED:
-            return self._components.arbitration.sharer(index, now) in silent
+            return index in of_unmet or self._is_in_share_of(silent, index, now)
         # A replica takes a silent node's claim over, but none of its free addresses.
         return block.owner_address in silent or any(node in silent for node, _ in self._silences.suspects(index))
+
+    def _is_in_share_of(self, silent: Keepers, index: BlockIndex, now: float) -> bool:
+        """Return whether a silent node counts a block as its share. Its ring lacks the nodes that have joined since."""
+        arbitration = self._components.arbitration
+        sharer = arbitration.sharer(index, now)
+        claimant = None if sharer is None else self._peers.get(sharer)
+        former = None if claimant is None else arbitration.silent_sharer(index, claimant, now)
+        # After its own restart, this node cannot tell whether the claimant is new, which few are.
+        return sharer in silent or (former is not None and former.address in silent and former.heard_at > LONG_AGO)

@@ -1,13 +1,11 @@
 """Describe the addresses that silent mesh nodes keep: how many, whose, why, and until when."""
 
-from collections.abc import Iterable, Sequence
 from itertools import islice
 
 from ...console.durations import at_most
 from ...console.phrases import listed
 from ...core import Node
 from ...core.inspection.supply import Counter
-from ...core.views import PeerView
 from ...primitives.identifiers import NodeIdentity
 from .subnets import node_name
 
@@ -23,28 +21,21 @@ def awaited_heirs_text(node: Node, dead: NodeIdentity, now: float) -> str | None
     )
 
 
-def withheld_text(node: Node, available: Counter, missing: Sequence[PeerView], now: float) -> str:
-    """Say how many addresses the missing nodes keep, why, and until when. The count is that of the status's totals."""
+def withheld_text(node: Node, available: Counter, now: float) -> str:
+    """Say how many addresses the silent nodes keep, why, and until when. The count is that of the status's totals."""
     shares = node.subnets.supply.silent_shares
-    if keepers := shares.keepers(now):
+    keepers = shares.keepers(now)
+    count = sum(view.usage.free - available(view.usage) for view in node.subnets.views(now)) if keepers else 0
+    if not count:
+        return ""
+    if any(shares.is_unmet(peer, now) for peer in keepers.values()):
+        end = "There may be more; the status of a node that was there before this one says how many, and until when."
+    else:
         left_s = max(map(shares.ends_at, keepers.values())) - now
         heirs = islice(filter(None, (awaited_heirs_text(node, address, now) for address in keepers)), 1)
         end = " ".join([f"That ends within {at_most(left_s)}, if this node keeps running.", *heirs])
-        return _withheld_for(node, keepers, available, end, now)
-    # A node that has joined in a split knows the other side only by hearsay, and times no silence.
-    unmet = [peer.address for peer in missing if peer.state == "unheard"]
-    if unmet and not node.inspect.totals().is_learning:
-        end = "The status of a node that was there before this one says until when."
-        return _withheld_for(node, unmet, available, end, now)
-    return ""
-
-
-def _withheld_for(node: Node, keepers: Iterable[NodeIdentity], available: Counter, end: str, now: float) -> str:
-    count = sum(view.usage.free - available(view.usage) for view in node.subnets.views(now))
-    if not count:
-        return ""
     names = listed(sorted(node_name(node, address) for address in keepers))
     return (
-        f"{count:,} free {'address is' if count == 1 else 'addresses are'} withheld for {names}: a missing node may "
+        f"{count:,} free {'address is' if count == 1 else 'addresses are'} withheld for {names}: a silent node may "
         f"still be leasing its blocks and its share of the pool. {end}"
     )
