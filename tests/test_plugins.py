@@ -91,6 +91,11 @@ def test_the_markers_decide_the_level(tmp_path: Path, marks: str, repetitions: s
     assert re.findall(r"PASSED \S+::test_(\S+)", output) == expected.split()
 
 
+def test_each_module_runs_in_exactly_one_part(tmp_path: Path) -> None:
+    outputs = [run(tmp_path, LEVELS, "support.levels", "test_sample.py", f"--part={number}/3") for number in (1, 2, 3)]
+    assert sum("test_quick" in output for output in outputs) == 1
+
+
 def test_a_thread_fails_the_test_that_leaked_it_or_the_last_one_of_its_fixture(tmp_path: Path) -> None:
     output = run(tmp_path, THREADS, "support.thread_guard")
     assert re.findall(r"ERROR \S+::(\w+)", output) == ["test_leaks", "test_ends_the_server"]

@@ -5,6 +5,7 @@ CONTRIBUTING.md describes the levels. With DDHCP_REPETITIONS=0, as in CI, the re
 
 import os
 import re
+import zlib
 from functools import cache
 from pathlib import Path
 
@@ -13,12 +14,23 @@ import pytest
 _NAMESPACE_WORDS = re.compile(r"mark\.netns|\b(isolated|make_mesh)\b")
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", default="1/1", metavar="N/OF", help="divide the modules into parts, and run only one")
+
+
+def _is_in_part(path: Path, config: pytest.Config) -> bool:
+    number, count = map(int, config.option.part.split("/"))
+    return zlib.crc32(path.name.encode()) % count == number - 1
+
+
 def has_repetitions() -> bool:
     return os.environ.get("DDHCP_REPETITIONS") != "0"
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Every worker imports all the modules that it collects, which can take longer than the selected tests."""
+    if collection_path.match("test_*.py") and not _is_in_part(collection_path, config):
+        return True
     if not collection_path.match("test_*.py") or re.search(r"\bor\b|\(", config.option.markexpr):
         return None
     terms = config.option.markexpr.split(" and ")
@@ -57,6 +69,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    items[:] = [item for item in items if _is_in_part(item.path, config)]  # a module that is named is always collected
     if not has_repetitions():
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("repetition")])
         items[:] = [item for item in items if not item.get_closest_marker("repetition")]

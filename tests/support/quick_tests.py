@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
+from contextlib import ExitStack
 
 import pytest
 
@@ -28,7 +29,7 @@ def main(jobs: str, netns_jobs: str, *arguments: str) -> int:
     # In a fresh clone, each worker would compile the sources.
     subprocess.run([sys.executable, "-m", "compileall", "-qq", "-j0", *ddhcp.__path__, *support.__path__], check=False)
     with tempfile.NamedTemporaryFile("r") as skips:
-        status = _run_all(jobs, netns_jobs, f"--skips-to={skips.name}", *arguments)
+        status = _run_all(int(jobs), netns_jobs, f"--skips-to={skips.name}", *arguments)
         reasons = Counter(skips.read().splitlines())
     print("\nThe tests failed." if status else "\nThe tests passed.", f"Skipped: {reasons.total() or 'none'}.")
     for reason, count in reasons.most_common():
@@ -36,24 +37,34 @@ def main(jobs: str, netns_jobs: str, *arguments: str) -> int:
     return status
 
 
-def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
-    """The tests in namespaces mostly wait, so they run beside the others. Their output comes last."""
-    if prerequisites.lack(prerequisites.NAMESPACES):
-        return subprocess.call(_pytest(jobs, "not slow", *arguments))
-    with subprocess.Popen(_pytest(jobs, "not slow and not netns", *arguments)) as first:
-        # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
-        if not kernel.has_capabilities():
-            os.environ["LOGNAME"] = getpass.getuser()  # pytest names its temporary folder after the user
-            kernel.become_root_in_user_namespace()
-        command = _pytest(netns_jobs, "not slow and netns", *arguments)
-        second = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-    print(second.stdout.decode(errors="replace"), end="")
-    statuses = {first.returncode, second.returncode} - {pytest.ExitCode.NO_TESTS_COLLECTED}
-    return max(statuses, key=abs, default=first.returncode)  # a signal gives a negative status
+def _run_all(jobs: int, netns_jobs: str, *arguments: str) -> int:
+    """Each job takes a part of the modules, since under xdist each would import them all, which takes a third longer.
+
+    The tests in namespaces mostly wait, so they run beside the others. Only the first part's output comes at once.
+    """
+    has_namespaces = not prerequisites.lack(prerequisites.NAMESPACES)
+    marks = "not slow and not netns" if has_namespaces else "not slow"
+    first, *others = [_pytest(marks, f"--part={number + 1}/{jobs}", *arguments) for number in range(jobs)]
+    with ExitStack() as stack:
+        outputs = [stack.enter_context(tempfile.TemporaryFile()) for _ in range(jobs)]
+        runs = [subprocess.Popen(first)]
+        runs += [subprocess.Popen(each, stdout=to, stderr=to) for each, to in zip(others, outputs, strict=False)]
+        if has_namespaces:
+            # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
+            if not kernel.has_capabilities():
+                os.environ["LOGNAME"] = getpass.getuser()  # pytest names its temporary folder after the user
+                kernel.become_root_in_user_namespace()
+            command = _pytest("not slow and netns", "--dist", "worksteal", "-n", netns_jobs, *arguments)
+            runs.append(subprocess.Popen(command, stdout=outputs[-1], stderr=outputs[-1]))
+        statuses = {run.wait() for run in runs} - {pytest.ExitCode.NO_TESTS_COLLECTED}
+        for output in outputs:
+            output.seek(0)
+            print(output.read().decode(errors="replace"), end="")
+    return max(statuses, key=abs, default=pytest.ExitCode.NO_TESTS_COLLECTED)  # a signal gives a negative status
 
 
-def _pytest(jobs: str, marks: str, *arguments: str) -> list[str]:
-    command = [sys.executable, "-m", "pytest", "-rfE", "--dist", "worksteal", "-n", jobs, "-m", marks]
+def _pytest(marks: str, *arguments: str) -> list[str]:
+    command = [sys.executable, "-m", "pytest", "-rfE", "-m", marks, "-o", "verbosity_test_cases=-1"]
     command += ["-p", "no:schemathesis"]  # only slow tests need it, and its import takes each worker seconds
     if not prerequisites.are_all_required():
         command += ["--costly=refuse-changed", "--hypothesis-profile=quick"]
