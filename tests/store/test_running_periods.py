@@ -74,6 +74,8 @@ def test_a_running_period_outlasts_the_changes_of_its_row(store, subject):
 
 CHANGES = {
     "device": (ack(since=500, chaddr=LAPTOP + bytes(10)), [(10, 10, 500), (500, 500, 1400)], 1),
+    "the same ACK's device": (ack(at=10, until=900, chaddr=LAPTOP + bytes(10)), [(10, 10, 900)], 0),
+    "a later ACK's device": (ack(chaddr=LAPTOP + bytes(10)), [(10, 10, 10), (10, 500, 1400)], 1),
     "port": (ack(relay_info=b"\1\5other"), [(10, 500, 500), (500, 500, 1400)], 1),
     "break": (ack(since=500), [(10, 10, 498), (500, 500, 1400)], 1),
     "expired": (ack(since=950, at=950), [(10, 10, 900), (950, 950, 1400)], 1),
