@@ -254,10 +254,11 @@ def test_a_dhcpv6_lease_loses_its_port_and_keeps_its_binding():
 def test_no_row_of_a_real_store_names_a_forgotten_guest(tmp_path, monkeypatch):
     with ExitStack() as stack:
         lan = stack.enter_context(closing(visited(1, HistoryLan, tmp_path, monkeypatch)))
+        lan.run_for(KEPT_S / 2)
         lan.set_retention(0, KEPT_S)
         db = stack.enter_context(closing(sqlite3.connect(lan.machines[0].path)))
         assert "".join(db.iterdump()).count(NAME.hex().upper()) == 2  # the lease and its period
-        lan.run_for(2 * KEPT_S + 10)
+        lan.run_for(KEPT_S / 2 + KEPT_S / forgetting.PASSES)
         assert NAME.hex().upper() not in "".join(db.iterdump())
         lan.stop(0)
         lan.launch(0, replace(lan.nodes[0].config, history_s=100 * KEPT_S))

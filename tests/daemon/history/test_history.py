@@ -13,6 +13,7 @@ import pytest
 
 from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
+from ddhcp.core.bindings.forgetting import MAX_INTERVAL_S
 from ddhcp.core.effects import HeardMemo, KeepPast, SavePast, StoreEffect
 from ddhcp.core.ipv6.holder import holder_key
 from ddhcp.core.ipv6.prefix import Prefix
@@ -24,7 +25,7 @@ from ddhcp.daemon.cluster.history_exchange import HistoryExchange
 from ddhcp.daemon.cluster.requests import RoundTrips
 from ddhcp.daemon.history.backfill import HistoryBackfill
 from ddhcp.daemon.history.query import History
-from ddhcp.daemon.history.recorder import PRUNE_INTERVAL_S, HistoryRecorder
+from ddhcp.daemon.history.recorder import HistoryRecorder
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -289,7 +290,7 @@ def test_a_lease_that_outlasts_the_retention_time_is_not_pruned(cluster: Recordi
     pass_time(cluster, 60)
     cluster.keep(10)
     assert len(read(Path(str(cluster.stores[1].path)), int(IPv4Address(address)))) == 1
-    assert cluster.recorders[1].deadline() <= cluster.time() + PRUNE_INTERVAL_S
+    assert cluster.recorders[1].deadline() <= cluster.time() + MAX_INTERVAL_S
 
 
 @pytest.mark.slow

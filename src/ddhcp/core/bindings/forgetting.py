@@ -22,6 +22,11 @@ PER_STEP: Final = 500  # bindings, since ACKs wait for their commit
 STEP_S: Final = 0.1
 
 
+def pass_interval_s(retention_s: float) -> float:
+    """Return the time between two searches for what is to be forgotten, here and in the history."""
+    return min(MAX_INTERVAL_S, retention_s / PASSES)
+
+
 class Forgetting(Component):
     """The one rule for how long a departed device is known by name and port."""
 
@@ -60,7 +65,7 @@ class Forgetting(Component):
                 lease.forget_details()
                 self._publisher.save(address)
         del self._due[-PER_STEP:]
-        self._run_at = now + (STEP_S if self._due else min(MAX_INTERVAL_S, retention_s / PASSES))
+        self._run_at = now + (STEP_S if self._due else pass_interval_s(retention_s))
 
     def _is_due(self, lease: Lease, before: float) -> bool:
         """Return whether a device has left by a time, and no missing server may have renewed its binding."""
