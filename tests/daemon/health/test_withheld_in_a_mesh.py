@@ -258,3 +258,18 @@ def test_a_reboot_in_a_split_does_not_change_the_count():
     mesh.reboot(0, 0, is_clean=False)
     mesh.live(LEASE_S)
     assert told(mesh)[0] == pytest.approx(before, abs=2)
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_while_a_wait_withholds_all_free_addresses_the_verdict_has_its_end(number):
+    mesh = named_mesh()
+    mesh.stopped.add(2)
+    mesh.live(2 * LEASE_S)
+    mesh.arrive(*[0] * 50, gap_s=0)
+    mesh.live(LEASE_S)
+    Host(mesh, 0).ask("retire", node="mill")
+    mesh.live(5)
+    status = Host(mesh, number).status()
+    (wait,) = status["devices"]["waits"]
+    assert (status["addresses"]["available"], status["devices"]["new"]) == (0, "none")
+    assert wait["wait_s"] == max(each["ends_s"] for each in status["redundancy"]["waits"])
