@@ -3,11 +3,12 @@
 The mesh itself fails a test in which two devices get one address.
 """
 
+import random
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Policy, Probe, Reservation
 from ddhcp.dhcp import constants as c
@@ -443,3 +444,20 @@ def test_so_do_two_of_three_partners():
     lan = VirtualLan(3, lease_time_s=LEASE_S, heartbeat_s=5)
     lan.boot(1)
     assert 0 < messages_after_two_proposals(lan, lan.held[1], LEASE_S) < 20
+
+
+class BusyMesh(VirtualMesh):
+    """Each message between the nodes has waited for a moment in its socket."""
+
+    def feed(self, number, event):
+        return super().feed(number, replace(event, waited_s=0.02) if isinstance(event, e.SwarmReceived) else event)
+
+
+def test_a_newcomer_whose_messages_have_waited_is_not_its_own_silent_node():
+    mesh = BusyMesh(1, replace(CONFIG, learning_phase=False))
+    for number in (1, 2, 3):
+        mesh.add(Node(mesh.nodes[0].config, random.Random(number)))
+        mesh.restart(number)
+        mesh.run_for(30)
+    events = [log.event for _, log in mesh.logs]
+    assert (events.count("blocks-claimed"), events.count("block-adopted")) == (4, 0)
