@@ -152,7 +152,7 @@ def test_a_peer_copies_a_running_period_by_its_age_while_the_clock_may_be_unset(
 
 def test_a_peer_copies_a_period_that_has_ended_since_although_it_was_heard_of_before(store):
     store.commit([end()])
-    assert [len(read_periods(store.path, HistoryQuery(None, BOOTED_AT + since))) for since in (500, 650)] == [1, 0]
+    assert [len(read_periods(store.path, HistoryQuery(None, BOOTED_AT + since))) for since in (500, 650)] == [2, 0]
 
 
 @pytest.mark.parametrize(
@@ -163,3 +163,8 @@ def test_the_end_of_a_lease_without_a_period_ends_only_the_copied_period_of_its_
     store.commit([SaveLease(lease), past(2, mac, BOOTED_AT + 10, BOOTED_AT + 10, BOOTED_AT + 900)])
     store.commit([SaveLease(replace(end().lease, address=2))])
     assert times(store, 2) == [(10, 10, ended_at)]
+
+
+def test_an_unseen_end_is_in_the_periods_row_too_since_copies_in_whole_seconds_are_ordered_by_it(store):
+    store.commit([end()])
+    assert [round(row.until - BOOTED_AT) for row in read_periods(store.path, HistoryQuery(None))] == [600, 599]
