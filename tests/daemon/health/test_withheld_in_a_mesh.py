@@ -260,8 +260,8 @@ def test_a_reboot_in_a_split_does_not_change_the_count():
     assert told(mesh)[0] == pytest.approx(before, abs=2)
 
 
-@pytest.mark.parametrize("number", [0, 1])
-def test_while_a_wait_withholds_all_free_addresses_the_verdict_has_its_end(number):
+@pytest.mark.parametrize(("number", "which"), [(0, min), (1, max)], ids=["with the crowd", "elsewhere"])
+def test_while_a_wait_withholds_all_free_addresses_the_verdict_has_its_end(number, which):
     mesh = named_mesh()
     mesh.stopped.add(2)
     mesh.live(2 * LEASE_S)
@@ -272,4 +272,7 @@ def test_while_a_wait_withholds_all_free_addresses_the_verdict_has_its_end(numbe
     status = Host(mesh, number).status()
     (wait,) = status["devices"]["waits"]
     assert (status["addresses"]["available"], status["devices"]["new"]) == (0, "none")
-    assert wait["wait_s"] == max(each["ends_s"] for each in status["redundancy"]["waits"])
+    assert wait["wait_s"] == which(each["ends_s"] for each in status["redundancy"]["waits"])
+    before = len(mesh.held())
+    mesh.live(wait["wait_s"] + 10)
+    assert len(mesh.held()) > before
